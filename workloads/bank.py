@@ -28,19 +28,26 @@ class BankClient:
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "transfer":
-            await call(node, {"type": "transfer", **op.value})
-            return ok(op, node, op.value)
-        return ok(op, node, await _balances(node, call))
+            reply = await call(node, {"type": "transfer", **op.value})
+            completion = ok(op, node, op.value)
+        else:
+            reply = await _read_all(node, call)
+            completion = ok(op, node, _balances(reply))
+        completion.statements = reply.get("statements")
+        return completion
 
 
-async def _balances(node: str, call: Call) -> dict[str, Any]:
-    reply = await call(node, {"type": "txn", "txn": [["r", account, None] for account in ACCOUNTS]})
+async def _read_all(node: str, call: Call) -> dict[str, Any]:
+    return await call(node, {"type": "txn", "txn": [["r", account, None] for account in ACCOUNTS]})
+
+
+def _balances(reply: dict[str, Any]) -> dict[str, Any]:
     return {str(account): balance for _, account, balance in field(reply, "txn", Micros)}
 
 
 async def is_set_up(node: str, call: Call) -> bool:
     """Return whether the node shows every account with its initial balance."""
-    return await _balances(node, call) == {str(account): BALANCE for account in ACCOUNTS}
+    return _balances(await _read_all(node, call)) == {str(account): BALANCE for account in ACCOUNTS}
 
 
 def setup(nodes: tuple[str, ...]) -> list[tuple[str, dict[str, Any]]]:

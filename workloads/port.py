@@ -26,11 +26,13 @@ class CallError(Exception):
     retries, it clears this flag after an attempt with an unknown outcome.
     """
 
-    def __init__(self, code: int, text: str, *, definite: bool) -> None:
+    def __init__(self, code: int, text: str, *, definite: bool, statements: Any = None) -> None:
         super().__init__(f"{code}: {text}")
         self.code = code
         self.text = text
         self.definite = definite
+        self.statements = statements
+        """what a SQL client had sent of the transaction"""
 
 
 class Call(Protocol):

@@ -197,7 +197,7 @@ class Caller:
                     return reply
                 code, text = reply.get("code", 13), str(reply.get("text", ""))
                 unknown = unknown or code not in DEFINITE
-                refusal = CallError(code, text, definite=not unknown)
+                refusal = CallError(code, text, definite=not unknown, statements=reply.get("statements"))
                 silent = silent and self.answered_by != node
                 if code == UNAVAILABLE and self.answered_by == node:
                     rejection = f"{REJECTED_FIRST} ({code}: {text}), then "

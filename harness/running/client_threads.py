@@ -177,6 +177,7 @@ class Interpreter:
             completion.type = "fail" if definite else "info"
         except CallError as e:
             completion.error = [e.code, e.text]
+            completion.statements = e.statements
             completion.type = "fail" if definite or e.definite else "info"
         completion.time = self._runtime.now()
         self._recorder.record(completion)

@@ -33,6 +33,7 @@ from harness.systems.port import (
     UnknownError,
     UnusableClientError,
     blame,
+    sent_before,
 )
 from harness.systems.sql.client import MISTAKES
 from harness.systems.user_client import reply
@@ -82,16 +83,17 @@ class Remote:
         line = self._lines.readline()
         if not line.endswith(b"\n"):
             raise EOFError("the node closed the connection")
-        match msgspec.json.decode(line):
+        answer = msgspec.json.decode(line)
+        match answer:
             case {"ok": dict(fields)}:
                 return fields
             case {"code": code, "text": text} if code == CRASH:
-                raise UnknownError(text)
+                raise UnknownError(text).after(answer.get("statements", ()))
             case {"code": code, "text": text}:
-                raise RefusedError(code, text)
+                raise RefusedError(code, text).after(answer.get("statements", ()))
             case {"unusable": text}:
                 raise UnusableClientError(text)
-            case answer:
+            case _:
                 raise ClientBugError(f"in the node, {answer['bug']}")
 
     def close(self) -> None:
@@ -162,14 +164,14 @@ class Session:
                 "ok": reply(request["type"], self._client.invoke(request)) if is_open else self._open(request)
             }
         except RefusedError as e:
-            return {"code": e.code, "text": str(e)}
+            return {"code": e.code, "text": str(e), **sent_before(e)}
         except UnusableClientError as e:
             return {"unusable": str(e)}
         except self._unknown_errors as e:
             text = f"{type(e).__name__}: {e}"
-            return (
-                {"code": CRASH, "text": text} if is_open else {"code": UNSERVED, "text": CANNOT_OPEN + text}
-            )
+            if not is_open:
+                return {"code": UNSERVED, "text": CANNOT_OPEN + text}
+            return {"code": CRASH, "text": text, **sent_before(e)}
         except Exception as e:  # noqa: BLE001  the harness ends the run with this message
             traceback.print_exc()
             return {"bug": blame("invoke" if is_open else "open", e)}

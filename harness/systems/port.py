@@ -8,7 +8,7 @@ from http.client import HTTPException
 from pathlib import Path
 from subprocess import SubprocessError
 from traceback import FrameSummary, extract_tb
-from typing import Any, Protocol
+from typing import Any, Protocol, Self
 
 import msgspec
 
@@ -59,7 +59,25 @@ def blame(what: str, error: BaseException) -> str:
     return f"its {call} raised {type(error).__name__}{on and f' {on}'}: {error}{where}"
 
 
-class RefusedError(Exception):
+class RequestError(Exception):
+    """A request that did not succeed."""
+
+    statements: tuple[str, ...] = ()
+    """the SQL that its transaction had sent, for reports"""
+
+    def after(self, statements: Iterable[str]) -> Self:
+        """Note the statements that were sent, and return this error."""
+        self.statements = tuple(statements)
+        return self
+
+
+def sent_before(error: BaseException) -> dict[str, list[str]]:
+    """Return the field ``statements`` for the reply that reports an error; nothing if it has none."""
+    statements = error.statements if isinstance(error, RequestError) else ()
+    return {"statements": list(statements)} if statements else {}
+
+
+class RefusedError(RequestError):
     """A request that certainly had no effect. ``code`` is one of Maelstrom's definite error codes."""
 
     def __init__(self, code: int, text: str) -> None:
@@ -67,7 +85,7 @@ class RefusedError(Exception):
         self.code = code
 
 
-class UnknownError(Exception):
+class UnknownError(RequestError):
     """A request that may have had its effect, or may have it later."""
 
 

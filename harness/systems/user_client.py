@@ -144,7 +144,8 @@ class _Worker:
         except BaseException as e:
             self.close()
             if isinstance(e, self._unknown_errors):
-                raise UnknownError(f"{type(e).__name__}: {e}") from e
+                sent = e.statements if isinstance(e, UnknownError) else ()
+                raise UnknownError(f"{type(e).__name__}: {e}").after(sent) from e
             raise
         return reply(body["type"], result)
 

@@ -16,6 +16,7 @@ from harness.systems.port import (
     UNAVAILABLE,
     UNSERVED,
     RefusedError,
+    RequestError,
     UnknownError,
     UnusableClientError,
 )
@@ -126,14 +127,15 @@ class SqlClient:
 
         return self._in_transaction(run)
 
-    def _transfer(self, giver: int, taker: int, amount: int) -> None:
-        def run(sql: Statements) -> None:
+    def _transfer(self, giver: int, taker: int, amount: int) -> dict[str, Any]:
+        def run(sql: Statements) -> dict[str, Any]:
             if not sql.withdraw(giver, amount):
                 raise RefusedError(PRECONDITION_FAILED, f"account {giver} has less than {amount}")
             if not sql.deposit(taker, amount):
                 raise RefusedError(PRECONDITION_FAILED, f"account {taker} does not exist")
+            return {"statements": sql.sent}
 
-        self._in_transaction(run)
+        return self._in_transaction(run)
 
     def _alone(self, run: Callable[[Statements], T]) -> T:
         """Run statements that commit themselves. At most one of them may change anything."""
@@ -154,6 +156,8 @@ class SqlClient:
         except Exception as e:
             failure = self._failure(e, sql, may_have_committed=is_committing)
             self._roll_back()
+            if isinstance(failure, RequestError):
+                failure.after(sql.sent)
             raise failure from e
         return result
 
