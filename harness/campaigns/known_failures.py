@@ -35,6 +35,7 @@ from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.real_search import REPEATS
 from harness.shrinking.regression import FILE as TEST_FILE
 from harness.shrinking.regression import regression
+from harness.shrinking.same_failure import other_failures
 from harness.shrinking.search import as_played, shrunk_directory
 from harness.storage.shrunk import read_shrunk
 from harness.storage.store import RUN_FILE, Store, slug, write_atomic
@@ -280,9 +281,12 @@ def remember(
             showed = one.state == "again" and one.folder.startswith(f"{PLACE}/")
             failure.known.gone = "" if showed else one.since if one.state == "gone" else now
             write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
-    for run in first_of_each_kind(runs):
+    found = [(campaign / run.folder, run.failures[0]) for run in first_of_each_kind(runs)]
+    # Those that shrinking met come last, so that a minimized run of the same failure is preferred.
+    found += [other for directory, _ in found for other in other_failures(directory)]
+    for directory, identity in found:
         with suppress(OSError, UsageError):  # skip runs whose files were deleted
-            _keep(store, campaign / run.folder, run.failures[0], now)
+            _keep(store, directory, identity, now)
 
 
 def _keep(store: Store, run: Path, identity: Identity, now: str) -> None:

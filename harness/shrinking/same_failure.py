@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
 
+import msgspec
+
 from harness.diagnosis.identity import Identity, identities
 from harness.running.replay import recorded_results
+from harness.storage.json_file import read_json
 from harness.storage.shrunk import OTHER, OtherFailure
+from harness.storage.store import write_atomic
 
 OTHERS_MAX = 3
+IDENTITY_FILE = "failure.json"
+"""says for which of its failures a run was kept"""
 
 
 class SameFailure:
@@ -38,8 +45,16 @@ class SameFailure:
         directories = (self._original / f"{OTHER}-{number}" for number in count(1))
         directory = next(directory for directory in directories if not directory.exists())
         shutil.copytree(run, directory)
+        write_atomic(directory / IDENTITY_FILE, msgspec.json.encode(failure))
         self._known.append(failure)
         self.others.append(OtherFailure(str(failure), directory.name))
+
+
+def other_failures(original: Path) -> Iterator[tuple[Path, Identity]]:
+    """Yield the other failures that shrinking the run in ``original`` has met, each after its run's directory."""
+    for directory in sorted(original.glob(f"{OTHER}-*")):
+        if failure := read_json(directory / IDENTITY_FILE, Identity):
+            yield directory, failure
 
 
 def _is_related(one: Identity, other: Identity) -> bool:
