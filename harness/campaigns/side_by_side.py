@@ -19,7 +19,7 @@ from harness.diagnosis import declared
 from harness.diagnosis.identity import Identity
 from harness.planning.functions import name_of
 from harness.planning.spec import SECOND, RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import is_embedded, under_test
 from harness.planning.system_under_test import SystemUnderTest
 from harness.running.resource_use import STARVED, STARVED_MIN_S, Use, cores, free_memory_mb
 from nemeses.crash_points import SWEEPS
@@ -68,7 +68,7 @@ def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
         return False
     if "startup:panic" in entry.anomalies and any(name in SWEEPS for name in spec.nemesis):
         return False
-    if spec.nodes == 1 and any(failure.is_lasting_error for failure in entry.failures):
+    if spec.nodes == 1 and any(one.is_lasting_error(is_embedded=is_embedded(spec)) for one in entry.failures):
         return False
     if entry.overdue_s > spec.op_timeout + STARVED_MARGIN * max(STARVED_MIN_S, entry.use.starved_s):
         return False

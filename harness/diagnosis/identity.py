@@ -15,7 +15,7 @@ from checkers.declarations import Evidence, Severity
 from checkers.result import Anomaly, Result
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
-from harness.systems.port import STATEMENT
+from harness.systems.port import CANNOT_OPEN, STATEMENT
 from splitbrain_io.log_lines import CONTEXT, WORD
 
 TEXT_MAX, SHOWN_MAX = 400, 160
@@ -29,6 +29,12 @@ WAITING = re.compile(
     re.IGNORECASE,
 )
 """The errors of a node that is still starting or is overloaded. A needless match only costs a rerun."""
+BROKEN = re.compile(
+    r"corrupt|malformed|damaged|unreadable|checksum|\bcrc|short read|not a (valid )?database|internal ?error|"
+    r"\b(bad|invalid|truncated) (block|page|magic|header|footer|record|file|log|wal)\b",
+    re.IGNORECASE,
+)
+"""The errors of damaged data or of a defect. A missing match only costs a rerun."""
 TOTAL_OUTAGE = "no-progress-after-heal"
 """All requests fail in this anomaly, so it is chance which type it names."""
 
@@ -60,13 +66,16 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether it has a crash or an error that says more than that time ran out."""
         return bool(self.crash or (self.error and not TIMEOUT.search(self.error)))
 
-    @property
-    def is_lasting_error(self) -> bool:
-        """Whether all requests failed to the end, with an error that does not ask for patience."""
+    def is_lasting_error(self, *, is_embedded: bool) -> bool:
+        """Return whether all requests failed to the end, with an error that more time would not cure.
+
+        A server may reject requests in any words while it starts, so it must say that it is broken. An embedded
+        library starts inside the call that opens it, which a lack of CPU only delays.
+        """
         is_total = any(sign.endswith(f":{TOTAL_OUTAGE}") for sign in self.signs)
-        return (
-            is_total and bool(self.error) and not (TIMEOUT.search(self.error) or WAITING.search(self.error))
-        )
+        may_pass = TIMEOUT.search(self.error) or WAITING.search(self.error)
+        is_broken = bool(BROKEN.search(self.error)) or (is_embedded and CANNOT_OPEN in self.error)
+        return is_total and is_broken and not may_pass
 
     def matches(self, other: Identity) -> bool:
         """Return whether both are the same failure. With the same crash or error, the anomalies may differ."""

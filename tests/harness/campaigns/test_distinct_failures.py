@@ -6,14 +6,22 @@ import pytest
 from checkers.result import Anomaly, Result
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.gate import Gate, judge
-from harness.campaigns.known_failures import Failure, Known, first_of_each_kind, recurrences
+from harness.campaigns.known_failures import (
+    Failure,
+    Known,
+    first_of_each_kind,
+    of_systems,
+    recurrences,
+    remember,
+)
 from harness.campaigns.side_by_side import is_doubtful, overdue_s, separate_failures
 from harness.diagnosis.identity import identities
 from harness.planning.spec import RunSpec
 from harness.running.resource_use import Use
 from harness.shrinking.same_failure import SameFailure
 from harness.shrinking.search import shrunk_directory
-from harness.systems.port import STATEMENT
+from harness.storage.store import Store
+from harness.systems.port import CANNOT_OPEN, STATEMENT
 from tests.harness.campaigns.entries import entry
 
 LOST = Result("invalid", "set-full", [Anomaly("lost")])
@@ -128,11 +136,34 @@ def test_shrinking_keeps_its_failure_and_reports_another_once(tmp_path):
         ("Connection refused", TOTAL, 1, True),
         ("LOADING the dataset", TOTAL, 1, True),
         ("timed out", TOTAL, 1, True),
+        ("HTTP 500: InternalError", TOTAL, 1, False),
+        ("HTTP 500: Internal Server Error", TOTAL, 1, True),
+        (f"{CANNOT_OPEN}EOFError", TOTAL, 1, True),
+        ("warming up", TOTAL, 1, True),
+        ("das Datenbanksystem startet", TOTAL, 1, True),
+        ("corrupt; retry", TOTAL, 1, True),
+        (f"{CANNOT_OPEN}malformed", TOTAL, 1, False),
     ],
 )
 def test_starvation_does_not_explain_a_lasting_error_of_a_single_node(error, kind, nodes, is_doubted):
     run = failed(outage(error, kind=kind), anomalies=[f"progress:{kind}"], use=Use(10.0, 1.0, 1, 0.9))
     assert is_doubtful(run, RunSpec(nodes=nodes)) == is_doubted
+
+
+@pytest.mark.parametrize(
+    ("error", "is_doubted"),
+    [
+        (f"1: {CANNOT_OPEN}EOFError", False),
+        (f"1: {CANNOT_OPEN}database is locked", True),
+        (f"1: {CANNOT_OPEN}Connection refused", True),
+        ("warming up", True),
+    ],
+)
+def test_starvation_does_not_explain_a_library_that_never_opens(tmp_path, error, is_doubted):
+    path = tmp_path / "library.py"
+    path.write_text("from splitbrain.adapters import Embedded\nclass Client(Embedded): ...\n")
+    run = failed(outage(error, kind=TOTAL), anomalies=[f"progress:{TOTAL}"], use=Use(10.0, 1.0, 1, 0.9))
+    assert is_doubtful(run, RunSpec(system=str(path), nodes=1)) == is_doubted
 
 
 @pytest.mark.parametrize(("starved_s", "is_doubted"), [(5, False), (20, True)])
@@ -143,3 +174,15 @@ def test_brief_starvation_does_not_explain_a_long_outage(starved_s, is_doubted):
     run = failed(result, use=Use(70.0, 1.0, 1, 0.9, starved_s=starved_s), overdue_s=overdue_s([result]))
     assert run.overdue_s == 30
     assert is_doubtful(run, RunSpec()) == is_doubted
+
+
+def test_another_failure_that_shrinking_meets_becomes_known(tmp_path):
+    original, candidate = stored(tmp_path / "run", LOST), stored(tmp_path / "try", LOST, outage("stuck"))
+    for seed, directory in enumerate((original, candidate)):
+        (directory / "run.yaml").write_bytes(msgspec.yaml.encode(RunSpec(seed=seed).stored()))
+        (directory / "schedule.yaml").write_text("format: 1\nfaults: []\n")
+    run, store = failed(LOST, folder="run"), Store(tmp_path / "store")
+    SameFailure(original, run.failures[0]).confirmed([], candidate)
+    remember(store, tmp_path, [run], [], "now")
+    known = of_systems(store, [RunSpec()])
+    assert sorted((one.spec.seed, one.known.failure.error) for one in known) == [(0, ""), (1, "stuck")]
