@@ -55,7 +55,7 @@ redis-7.4.0:
     signs: ["set-full:lost"]
     errors: ["*append only file*", "*AOF*"]
   - defect: after the clock is set back, WAITAOF waits until it has caught up
-    fault: "clock*"
+    fault: "cloc*[!t]"  # `clock` and its variants except drift: a jump forward also goes back, when it ends
     signs: []
     errors: ["no response in time"]
 

@@ -8,34 +8,15 @@ from http import HTTPStatus
 from math import ceil
 from typing import Any
 
-from splitbrain.adapters import HttpClient, HttpError, Place
+from etcd_server import command, port, programs, ready  # noqa: F401  Splitbrain reads them
 
-port = 2379
-programs = ["etcd"]
+from splitbrain.adapters import HttpClient, HttpError
+
 __splitbrain__ = {"workloads": ["lease"], "may_fail": lambda size: (size - 1) // 2}
 
 
-def command(place: Place) -> list[str]:
-    clients = f"http://{place.address}:{port}"
-    peers = {name: f"http://{address}:2380" for name, address in place.addresses.items()}
-    return [
-        "etcd",
-        f"--name={place.name}",
-        f"--data-dir={place.folder}/etcd",
-        f"--listen-client-urls={clients}",
-        f"--advertise-client-urls={clients}",
-        f"--listen-peer-urls={peers[place.name]}",
-        f"--initial-advertise-peer-urls={peers[place.name]}",
-        "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in peers.items()),
-    ]
-
-
-def ready(host: str, port: int) -> bool:
-    return bool(HttpClient(host, port).get("/health")["health"] == "true")
-
-
-def leads(host: str, port: int) -> int | bool:
-    status = HttpClient(host, port).post("/v3/maintenance/status", {})
+def leads(host: str, client_port: int) -> int | bool:
+    status = HttpClient(host, client_port).post("/v3/maintenance/status", {})
     return status.get("leader") == status["header"]["member_id"] and int(status["raftTerm"])
 
 

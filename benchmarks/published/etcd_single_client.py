@@ -3,29 +3,11 @@
 from base64 import b64decode, b64encode
 from typing import Any
 
+from etcd_server import command, port, programs, ready  # noqa: F401  Splitbrain reads them
+
 from splitbrain.adapters import HttpClient
 
-port = 2379
-programs = ["etcd"]
 __splitbrain__ = {"workloads": ["register", "g-set"]}
-
-
-def command(place: Any) -> list[str]:
-    clients, peers = f"http://{place.address}:{port}", f"http://{place.address}:2380"
-    return [
-        "etcd",
-        f"--name={place.name}",
-        f"--data-dir={place.folder}/etcd",
-        f"--listen-client-urls={clients}",
-        f"--advertise-client-urls={clients}",
-        f"--listen-peer-urls={peers}",
-        f"--initial-advertise-peer-urls={peers}",
-        f"--initial-cluster={place.name}={peers}",
-    ]
-
-
-def ready(host: str, port: int) -> bool:
-    return bool(HttpClient(host, port).get("/health")["health"] == "true")
 
 
 def encode(value: object) -> str:

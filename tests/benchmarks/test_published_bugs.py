@@ -3,6 +3,7 @@
 import pytest
 
 from benchmarks.published_bugs import ROOT, Bug, Hunt, KnownFailure, Version, _hits, _unexplained, read_bugs
+from splitbrain_loader import load
 
 BUG = Bug(
     bug="loses writes",
@@ -46,7 +47,32 @@ def test_another_defect_excuses_only_its_own_runs(code, others, defects, has_pas
     assert Hunt(10, 0, None, "", others, defects, code).has_passed is has_passed
 
 
+@pytest.mark.parametrize(
+    ("fault", "changes", "counts"),
+    [
+        ("clock:jump", {}, False),
+        ("clock:drift", {}, True),
+        ("clock:strobe", {}, False),
+        ("clock", {}, False),
+        ("kill:all", {}, True),
+        ("clock:jump", {"error": "Timeout connecting to server"}, True),
+        ("clock:jump", {"crash": "SIGSEGV"}, True),
+        ("clock:jump", {"sign": "set-full:lost", "error": ""}, True),
+    ],
+)
+def test_redis_is_excused_only_for_silence_after_a_clock_jump(fault, changes, counts):
+    failure = {"sign": "progress:quorum-unavailable", "requests": ["writes"], "error": "no response in time"}
+    run = {"verdict": "invalid", "nemesis": [fault], "identities": [failure | changes]}
+    assert bool(_unexplained(run, read_bugs()["redis-7.4.0"])) is counts
+
+
 def test_the_files_of_each_stack_exist():
     stacks = [bug for bug in read_bugs().values() if bug.checks]
     assert stacks
     assert all((ROOT / bug.system).is_file() and (ROOT / bug.checks).is_file() for bug in stacks)
+
+
+@pytest.mark.parametrize("name", ["etcd-3.4.16", "etcd-3.4.23"])
+def test_the_etcd_clients_have_the_settings_of_their_server(name):
+    settings = load(str(ROOT / read_bugs()[name].system)).settings
+    assert {"command", "port", "programs", "ready"} <= settings.keys()
