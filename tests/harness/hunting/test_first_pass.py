@@ -112,3 +112,11 @@ def test_a_disk_stalls_for_a_whole_failover_if_there_can_be_one(nodes, stalls):
     space = replace(WIDE, base=base, faults={"disk": ["disk:full", "disk:slow"]})
     slow = [fault for spec in specs(space) for fault in spec.faults if fault.shape == "slow"]
     assert [fault.parameters["delay_us"] > 2e6 for fault in slow] == [True] * stalls
+
+
+@pytest.mark.needs("fuse")
+def test_the_pass_of_a_client_file_stalls_a_disk_unasked():
+    space = search_space(replace(BASE, nodes=3, recovery_s=2.0), ["register"])
+    [stall] = [fault for spec in specs(space) for fault in spec.faults if fault.shape == "slow"]
+    assert stall.parameters["delay_us"] > 2e6
+    assert not space.has("disk:read-only")

@@ -115,7 +115,11 @@ def test_a_hunt_has_disk_errors_and_restarts_but_damages_no_data(tmp_path: Path)
         fault for run in fault_runs(space) for fault in run.faults
     }
     names = {name for number in range(100) for name in drawn(space, number, number).nemesis}
-    assert {name for name in names if name.startswith("disk")} == {"disk:full", "disk:failed-sync"}
+    assert {name for name in names if name.startswith("disk")} == {
+        "disk:full",
+        "disk:failed-sync",
+        "disk:slow",
+    }
 
 
 @pytest.mark.nightly
