@@ -1,10 +1,11 @@
 """How many harmful pull requests does the gate stop, and does it pass the harmless ones?
 
-    python benchmarks/gate.py [NAME...] [--minutes 3] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1] [--checkout DIR]
+    python benchmarks/gate.py [NAME...] [--minutes M] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1] [--checkout DIR]
 
 Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and the
 ``functions`` that do the harm. Language models that had not seen the gate wrote them. A patch is applied to a clone
-of the last commit, and the gate runs there for that system.
+of the last commit, and the gate runs there for that system. If the system is a directory of benchmarks/projects/,
+the patch is for that library instead: its ``sources.sh`` gets the code, and its ``ci/gate.sh`` gates it as root.
 
 ``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead.
 """
@@ -31,6 +32,7 @@ from typing import Any, NamedTuple
 import yaml
 
 ROOT = Path(__file__).resolve().parents[1]
+PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
 KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
 
@@ -41,6 +43,11 @@ class PullRequest:
     system: str
     kind: str
     functions: list[str]
+
+    @property
+    def project(self) -> Path | None:
+        """The directory of the outside library that it changes, if it changes one."""
+        return PROJECTS / self.system if (PROJECTS / self.system).is_dir() else None
 
 
 class Result(NamedTuple):
@@ -74,6 +81,19 @@ def compiled_clone(checkout: Path) -> Iterator[Path]:
         yield clone
 
 
+def commit_all(directory: Path) -> None:
+    """Make a directory a repository whose branch ``main`` has its files."""
+    git = ["git", "-c", "user.name=benchmark", "-c", "user.email=benchmark@example.invalid"]
+    for arguments in (["init", "-q", "-b", "main"], ["add", "."], ["commit", "-q", "-m", "Base"]):
+        subprocess.run([*git, *arguments], cwd=directory, check=True)
+
+
+def create_repository(project: Path, directory: Path) -> None:
+    shutil.copytree(project, directory)
+    subprocess.run(["sh", "-eu", "sources.sh"], cwd=directory, check=True)
+    commit_all(directory)
+
+
 def is_applied(request: PullRequest, clone: Path) -> bool:
     """Try to apply a pull request. In another release than its own, the lines around an edit may differ."""
     subprocess.run(["git", "update-index", "-q", "--refresh"], cwd=clone, check=True)
@@ -88,25 +108,28 @@ def python(clone: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True, check=False)
 
 
+def run_gate(request: PullRequest, clone: Path, **options: object) -> subprocess.CompletedProcess[str]:
+    flags = [f"--{name}={value}" for name, value in options.items() if value is not None]
+    if request.project:
+        command = ["sh", "ci/gate.sh", *flags]
+        return subprocess.run(command, cwd=clone, capture_output=True, text=True, check=False)
+    return python(clone, "-m", "splitbrain", "gate", "--base=HEAD", f"--system={request.system}", *flags)
+
+
 def gated(request: PullRequest, seed: int, original: Path, given: argparse.Namespace) -> Result:
-    """Run the gate in a copy of the clone ``original``, and print its result."""
+    """Run the gate in a copy of the clone ``original`` or of a library, and print its result."""
     with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
-        clone = shutil.copytree(original, Path(name, "clone"), symlinks=True)
+        clone = Path(name, "clone")
+        if request.project:
+            create_repository(request.project, clone)
+        else:
+            shutil.copytree(original, clone, symlinks=True)
         if not is_applied(request, clone):
             print(f"{request.path.stem}: the patch does not apply", flush=True)
             return Result("error")
         store = (given.store or clone / "store").resolve() / f"{request.path.stem}-{seed}"
-        flags = {
-            "system": request.system,
-            "minutes": given.minutes,
-            "seed": seed,
-            "jobs": given.jobs,
-            "store": store,
-        }
         began = time.monotonic()
-        done = python(
-            clone, "-m", "splitbrain", "gate", "--base=HEAD", *(f"--{k}={v}" for k, v in flags.items())
-        )
+        done = run_gate(request, clone, minutes=given.minutes, seed=seed, jobs=given.jobs, store=store)
         if done.returncode not in OUTCOMES:
             print(f"{request.path.stem}: {done.stderr.strip()}", flush=True)
             return Result("error")
@@ -198,7 +221,7 @@ def main() -> int:
     parser.add_argument(
         "names", nargs="*", default=[""], metavar="NAME", help="parts of paths, such as /second/*-bug-"
     )
-    parser.add_argument("--minutes", type=float, default=3.0)
+    parser.add_argument("--minutes", type=float, help="instead of the gate's own default")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=1, help="how many gates each pull request gets")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the workers of each gate")

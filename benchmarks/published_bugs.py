@@ -40,6 +40,7 @@ from benchmarks.earlier import ROOT, checkout  # noqa: E402
 from harness.diagnosis.identity import Identity  # noqa: E402
 
 BUGS = ROOT / "benchmarks" / "published" / "bugs.yaml"
+DIRECTORY = Path(tempfile.gettempdir(), "splitbrain-published")
 SYSTEM_PYTHON = "/usr/bin/python3"
 """Programs from PyPI are installed with it, because a database's own user may be unable to reach another one."""
 FOUND_SHARE = 0.8
@@ -282,7 +283,7 @@ def main() -> int:
     parser.add_argument("--tries", type=int, default=1)
     parser.add_argument("--clusters", type=int, help="instead of the number that the hunt chooses")
     parser.add_argument("--commit", help="measure this commit's hunt")
-    parser.add_argument("--directory", type=Path, default=Path(tempfile.gettempdir(), "splitbrain-published"))
+    parser.add_argument("--directory", type=Path, default=DIRECTORY)
     options = parser.parse_args()
     # In the background of a script SIGINT is ignored, and the hunts would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
