@@ -74,8 +74,12 @@ class KnownFailure(msgspec.Struct, forbid_unknown_fields=True):
     """the worst anomaly of a failure without an error"""
     errors: list[str] = []
     """the error of an outage, or the reason of a crash"""
+    requests: list[str] = msgspec.field(default_factory=lambda: ["*"])
+    """the requests that may fail"""
 
     def explains(self, failure: Identity, faults: Sequence[str]) -> bool:
+        if not all(_matches(request, self.requests) for request in failure.requests):
+            return False
         cause = failure.crash or failure.error
         is_alike = _matches(cause, self.errors) if cause else _matches(failure.sign, self.signs)
         return is_alike and any(fnmatch(fault, self.fault) for fault in faults)

@@ -58,6 +58,7 @@ redis-7.4.0:
     fault: "cloc*[!t]"  # `clock` and its variants except drift: a jump forward also goes back, when it ends
     signs: []
     errors: ["no response in time"]
+    requests: [writes, add]
 
 consul-1.7.3:
   bug: A restarted leader serves default reads before it has applied its log

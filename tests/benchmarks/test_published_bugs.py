@@ -55,6 +55,7 @@ def test_another_defect_excuses_only_its_own_runs(code, others, defects, has_pas
         ("clock:strobe", {}, False),
         ("clock", {}, False),
         ("kill:all", {}, True),
+        ("clock:jump", {"requests": ["reads"]}, True),
         ("clock:jump", {"error": "Timeout connecting to server"}, True),
         ("clock:jump", {"crash": "SIGSEGV"}, True),
         ("clock:jump", {"sign": "set-full:lost", "error": ""}, True),
