@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from harness.comparing.significance import fisher
+from harness.diagnosis.identity import Identity
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline
 from harness.gating.origin import is_more_frequent
@@ -21,6 +22,8 @@ from nemeses.phrases import count, listing
 PAIRS_MAX = 20
 PAIRS_IF_UNKNOWN, PAIRS_IF_KNOWN = 8, 3
 """after how many pairs a failure that does not look more frequent is left alone"""
+PAIRS_IF_CONSTANT = 2
+"""how many pairs suffice if the base fails in each; one does if it has crashed for the same reason"""
 LEANING = 0.11
 """At this level a failure looks more frequent, as do 3 runs against none. It is then neither old nor acceptable."""
 
@@ -51,6 +54,10 @@ class Case:
             self.run = change
 
     @property
+    def failure(self) -> Identity:
+        return self.run.failure(self.sign)
+
+    @property
     def is_new(self) -> bool:
         return is_more_frequent(self.after, self.before, self.pairs)
 
@@ -78,10 +85,14 @@ class Attribution:
         self._runs = runs
         self._accepted = accepted
         self._note = note
-        self._of_base: set[str] = set()
+        self._of_base: set[Identity] = set()
 
     def saw_on_base(self, run: Run) -> None:
-        self._of_base.update(run.anomalies)
+        self._of_base.update(map(run.failure, run.anomalies))
+
+    def _base_has(self, case: Case) -> bool:
+        """Return whether any run of the base had this failure. A crash for another reason is another failure."""
+        return any(map(case.failure.matches, self._of_base))
 
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
@@ -103,7 +114,10 @@ class Attribution:
     def _is_open(self, case: Case) -> bool:
         if case.looks_new or case.is_side_effect:
             return case.looks_new
-        is_explained = case.sign in self._of_base or case.sign in self._accepted or case.run.is_doubtful
+        is_known = self._base_has(case)
+        if case.before == case.pairs >= (1 if is_known and case.failure.crash else PAIRS_IF_CONSTANT):
+            return False
+        is_explained = is_known or case.sign in self._accepted or case.run.is_doubtful
         if not is_explained or case.after > case.before:
             return case.pairs < PAIRS_IF_UNKNOWN
         # Other failures may be waiting for what is left of the overrun.
@@ -115,7 +129,7 @@ class Attribution:
             return "new"
         if case.looks_new or not case.pairs:
             return "not attributed"
-        if case.sign in self._of_base:
+        if self._base_has(case):
             return "old"
         return "starved" if case.run.is_doubtful and not case.after else "not attributed"
 

@@ -97,6 +97,7 @@ class RealQuestions:
         bench = Bench(
             subject, self._prepared(), runs, Attribution(subject, runs, self.accepted, self._indented)
         )
+        self.note(f"{subject.spec.name}: running both versions without faults")
         self._try_base(bench)
         if is_stack(subject.spec):  # its images have been built by now
             self._until = time.monotonic() + subject.seconds

@@ -15,6 +15,7 @@ from harness.campaigns.jobs import Failure, Job, Place, results
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.side_by_side import is_doubtful
 from harness.comparing.sides import figures_of
+from harness.diagnosis.identity import Identity
 from harness.hunting.first_runs import telling
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.spec import RunSpec
@@ -44,6 +45,11 @@ class Run:
     """whether a lack of CPU may explain all anomalies"""
     figures: Mapping[str, float] = field(default_factory=dict)
     entry: Entry | None = None
+    failures: Sequence[Identity] = ()
+
+    def failure(self, sign: str) -> Identity:
+        """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
+        return Identity(sign, crash=next((one.crash for one in self.failures if sign in one.signs), ""))
 
     @classmethod
     def of(cls, entry: Entry, parent: Path) -> Run:
@@ -66,6 +72,7 @@ class Run:
             is_starved,
             figures_of(parent, entry),
             entry,
+            entry.failures,
         )
 
 

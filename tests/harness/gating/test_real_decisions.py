@@ -7,6 +7,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.change import Change
@@ -108,8 +109,34 @@ def test_an_old_failure_hides_no_new_one():
     [finding] = attributed(bench_of(failing(base="S", change="B")), STALE, LOST).findings
     assert finding.stops
     assert LOST in finding.text
-    bench = bench_of(failing(base="LLL.", change="L"))
+    bench = bench_of(failing(base="LL.", change="L"))
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
+
+
+def crashed(reason, sign="progress:dead-node"):
+    return {"anomalies": [sign], "failures": [Identity(sign, crash=reason)]}
+
+
+@pytest.mark.parametrize(
+    ("of_base", "verdict"),
+    [
+        (crashed("OSError: disk full"), "valid"),
+        (crashed("OSError: disk full", "startup:panic"), "valid"),
+        (crashed("KeyError: term"), "unknown"),
+    ],
+)
+def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, verdict):
+    bench = bench_of(failing())
+    bench.attribution.saw_on_base(Run(SPEC, **of_base))
+    failures = crashed("OSError: disk full")["failures"]
+    assert attributed(bench, failures[0].sign, failures=failures).verdict == verdict
+
+
+@pytest.mark.parametrize(("reason", "pairs"), [("OSError: disk full", 1), ("", 2)])
+def test_a_failure_that_the_base_always_has_is_soon_left_alone(reason, pairs):
+    bench = bench_of(lambda _: crashed(reason))
+    bench.examine(Run(SPEC, **crashed(reason)))
+    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(pairs, "old")]
 
 
 @pytest.mark.parametrize("pairs", range(5))
