@@ -31,7 +31,7 @@ GROUPS = {
         "test": "Run one test and check its history.",
         "hunt": "Search for failures with random workloads, faults and settings.",
         "run": "Run a campaign: a set of test runs with pass criteria.",
-        "gate": "Decide whether a change to a protocol can be merged.",
+        "gate": "Decide whether a change to a system can be merged.",
         "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
         "init": "Create a test for your Compose file, or else an example service with its test.",
     },

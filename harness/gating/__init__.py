@@ -1,1 +1,1 @@
-"""Decides whether a change to a protocol can be merged (docs/gate.md)."""
+"""Decides whether a change to a system can be merged (docs/gate.md)."""

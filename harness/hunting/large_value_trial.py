@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checkers.history import Op
+from checkers.liveness.streaks import error_text
 from checkers.runs.stats import answers, refused
 from harness.errors import UsageError, one_line
 from harness.hunting.space import SearchSpace
@@ -53,7 +54,7 @@ def obstacle_in(history: Sequence[Op]) -> str:
     read = [op.value for op in history if (op.f, op.type) == ("read", "ok") and op.value is not None]
     errors = [op for op in history if op.error and not answers(op) and not (read and refused(op.error))]
     if errors:
-        return one_line(f"a {errors[0].f} failed with {errors[0].error}")
+        return one_line(f"a {errors[0].f} of {SIZE >> 10} KiB failed: {error_text(errors[0].error)}")
     if not read or any(value not in written for value in read):
         return "no read returned one unchanged"
     return ""
