@@ -160,6 +160,9 @@ class HuntProgress:
             else None
         )
 
+    def extend(self, seconds: float) -> None:
+        self._until += seconds
+
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
         del name, total
         self._entries = list(done)

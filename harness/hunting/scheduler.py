@@ -189,6 +189,7 @@ class Scheduler(WorkSource, ABC):
     def extend(self, seconds: float) -> None:
         """Give the hunt more time, because its goal has used some."""
         self._until += seconds
+        self.progress.extend(seconds)
 
     def is_over(self) -> bool:
         return self._is_stopped or (self._bounds.first and self.has_failed)

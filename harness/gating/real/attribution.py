@@ -97,19 +97,28 @@ class Attribution:
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
         cases = [Case(sign, run, sign in run.side_effects) for sign in run.anomalies]
-        pair = {"base": self._subject.on_base(run.spec), "change": self._subject.unmarked(run.spec)}
-        for _ in range(PAIRS_MAX):
+        done, at_once = 0, 1
+        while done < PAIRS_MAX:
             still_open = list(filter(self._is_open, cases))
             if not still_open or any(case.is_new for case in cases) or not self._runs.has_time():
                 break
-            self._note(f"repeating {still_open[0].sign} on both versions (pair {cases[0].pairs + 1})")
-            base, change = self._runs.execute(pair)
-            self.saw_on_base(base)
-            for case in cases:
-                case.add(base, change)
+            self._note(f"repeating {still_open[0].sign} on both versions ({count(done, 'pair')} so far)")
+            ended = self._repeat(run, range(done, done + at_once))
+            for base, change in zip(ended[::2], ended[1::2], strict=True):
+                self.saw_on_base(base)
+                for case in cases:
+                    case.add(base, change)
+            done += at_once
+            at_once = min(self._runs.pairs_that_fit(ended), PAIRS_MAX - done)
         if new := [case for case in cases if case.is_new]:
             return new[:1]
         return [case for case in cases if case.looks_new or not case.is_side_effect]
+
+    def _repeat(self, run: Run, pairs: range) -> list[Run]:
+        """Execute these pairs at once, and return the base's run and the change's run of each."""
+        sides = {"base": self._subject.on_base(run.spec), "change": self._subject.unmarked(run.spec)}
+        specs = {f"{side}-{pair + 1}": spec for pair in pairs for side, spec in sides.items()}
+        return self._runs.execute(specs, len(specs))
 
     def _is_open(self, case: Case) -> bool:
         if case.looks_new or case.is_side_effect:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -28,6 +29,7 @@ from harness.hunting.preparation import Prepared, prepare
 from harness.planning.run_options import COUNT_SYNCS
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
+from harness.running.resource_use import cores
 from harness.running.unused_versions import unused_versions
 from harness.storage.launch import read_launches
 from harness.storage.store import RESULTS_FILE
@@ -36,6 +38,8 @@ COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
 """of the budget: the most for costs that do not look worse, and the least for the hunt"""
 OVERRUN_SHARE, OVERRUN_MIN_S = 0.5, 300.0
 """by how much the gate may exceed its budget in order to decide"""
+PAIRS_AT_ONCE_MAX = 4
+"""With the first pair, these can attribute a failure."""
 FIRST_RUN_S = 3600.0
 """the limit on the base's first run, in which Compose builds its images"""
 
@@ -57,7 +61,8 @@ class RealQuestions:
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
         subject = self.subject
-        with LocalPool(min(2, subject.choices.clusters or 2, most_clusters(subject.spec))) as pool:
+        clusters = subject.choices.clusters or 2 * math.ceil(cores())
+        with LocalPool(min(clusters, 2 * PAIRS_AT_ONCE_MAX, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
             deployments = Deployments(bench)
             # A failure that needs no fault is cheapest to attribute in a run without any.

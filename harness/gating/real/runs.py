@@ -1,4 +1,4 @@
-"""Executes the gate's own runs on real clusters, two at a time, and keeps the time."""
+"""Executes the gate's own runs on real clusters, in pairs, and keeps the time."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import Failure, Job, Place, results
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import is_doubtful
+from harness.campaigns.side_by_side import SideBySide, is_doubtful
 from harness.comparing.sides import figures_of
 from harness.diagnosis.identity import Identity
 from harness.hunting.first_runs import telling
@@ -94,12 +94,31 @@ class Runs:
     def is_overdue(self) -> bool:
         return time.monotonic() > self.due
 
-    def execute(self, specs: Mapping[str, RunSpec]) -> list[Run]:
+    def pairs_that_fit(self, ended: Sequence[Run]) -> int:
+        """Return how many pairs can run at once, if they use as much as these runs did side by side."""
+        uses = [run.entry.use for run in ended if run.entry and run.entry.use]
+        if len(uses) < len(ended) or any(use.is_starved for use in uses):
+            return 1
+        heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
+        clusters = SideBySide(None, heaviest, self._pool.capacity(), nodes=ended[0].spec.nodes)
+        return max(1, clusters.limit // 2)
+
+    def execute(self, specs: Mapping[str, RunSpec], at_once: int = 2) -> list[Run]:
         """Execute the named runs side by side, if the pool has room. They take turns at starting first."""
         number = next(self._numbers)
         named = {f"{number:03d}-{name}": spec for name, spec in specs.items()}
-        waiting = (self._job(name, named[name]) for name in (named if number % 2 else reversed(named)))
-        ended = {job.name: result for job, result in results(self._pool, lambda: next(waiting, None))}
+        waiting = list(reversed(named) if number % 2 else named)
+        ended: dict[str, Entry | Failure] = {}
+
+        def next_job() -> Job | None:
+            running = len(named) - len(waiting) - len(ended)
+            if not waiting or running >= at_once:
+                return None
+            name = waiting.pop()
+            return self._job(name, named[name])
+
+        for job, result in results(self._pool, next_job):
+            ended[job.name] = result
         found = [self._run(name, spec, ended[name]) for name, spec in named.items()]
         self.ended += found
         return found

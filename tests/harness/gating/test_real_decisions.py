@@ -3,6 +3,7 @@
 import math
 from itertools import chain, cycle, repeat
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -16,11 +17,12 @@ from harness.gating.real import costs
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
 from harness.gating.real.deployment import Deployments, mixed_exceptions
-from harness.gating.real.runs import Run
+from harness.gating.real.runs import Run, Runs
 from harness.gating.real.subject import Subject
 from harness.hunting.preparation import Prepared
 from harness.hunting.space import SearchSpace
 from harness.planning.spec import RunSpec
+from harness.running.resource_use import Use
 from nemeses.fault import Fault
 from tests.text import mentions
 
@@ -40,7 +42,10 @@ class Scripted:
     def is_overdue(self):
         return False
 
-    def execute(self, specs):
+    def pairs_that_fit(self, _ended):
+        return 1
+
+    def execute(self, specs, _at_once=2):
         found = list(map(self._run, specs.values()))
         self.ended += found
         return found
@@ -111,6 +116,23 @@ def test_an_old_failure_hides_no_new_one():
     assert LOST in finding.text
     bench = bench_of(failing(base="LL.", change="L"))
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
+
+
+def test_pairs_that_run_at_once_are_all_counted():
+    bench = bench_of(failing(change="L"))
+    bench.runs.pairs_that_fit = lambda _: 3
+    assert attributed(bench).verdict == "invalid"
+    assert [(case.before, case.after, case.pairs) for case in bench.cases] == [(0, 7, 7)]
+
+
+@pytest.mark.parametrize(
+    ("use", "pairs"),
+    [(Use(60, 1, 1), 2), (Use(60, 60_000, 1), 1), (Use(60, 1, 1, starved_s=50), 1), (None, 1)],
+)
+def test_only_light_pairs_run_at_once(use, pairs):
+    runs = Runs(SimpleNamespace(capacity=lambda: 4), Path(), math.inf)
+    ended = [Run(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
+    assert runs.pairs_that_fit(ended) == pairs
 
 
 def crashed(reason, sign="progress:dead-node"):
