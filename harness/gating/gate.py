@@ -160,8 +160,10 @@ class Gate:
 
     def _ask_on_real_clusters(self, subject: Subject) -> None:
         name = subject.spec.name
-        accepted = acceptance.old_failures(self._accepting, name)
-        questions = RealQuestions(subject, self.seed, self.directory / name, accepted, self.note)
+        if subject.is_runtime and not self._may_pass():
+            self._add(Section(name, CORRECT, skipped.after_failure()))
+            return
+        questions = RealQuestions(subject, self.seed, self.directory / name, self._accepting, self.note)
         for section in questions.ask(self.tolerances, require_tested=self.require_tested):
             self._add(section)
 
@@ -270,8 +272,7 @@ class Gate:
             protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
         )
         if not self._may_pass():
-            why = "Costs were not compared, because the change has already failed."
-            self._add(Section(protocol.name, SLOWER, Answer(summary=why, skipped=True)))
+            self._add(Section(protocol.name, SLOWER, skipped.after_failure()))
         elif protocol.edits:
             is_slower = partial(performance.answer, tolerances=self.tolerances, changed=protocol.edits)
             self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)

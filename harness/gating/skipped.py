@@ -20,6 +20,11 @@ def not_simulated() -> Answer:
     return Answer(summary="Only real nodes run the changed code, so no simulation can test it.", skipped=True)
 
 
+def after_failure() -> Answer:
+    """Return the answer to a question that could no longer change the decision."""
+    return Answer(summary="The change has already failed, so the gate did not finish this.", skipped=True)
+
+
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
     """Add a warning for each of these edits to code that only real nodes run."""
     for edit in dict.fromkeys(edits):

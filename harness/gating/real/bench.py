@@ -26,6 +26,12 @@ class Bench:
     """pairs of runs that show the costs"""
     under_kills: list[tuple[Run, Run]] = field(default_factory=list)
     """pairs of runs in which nodes were killed, which show the time to fail over"""
+    is_rejected: bool = False
+    """whether an answer has a finding that stops the change"""
+
+    @property
+    def has_failed(self) -> bool:
+        return self.is_rejected or self.has_new_failure
 
     @property
     def has_new_failure(self) -> bool:

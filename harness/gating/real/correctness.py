@@ -12,6 +12,7 @@ from harness.campaigns.html_report import campaign_report
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
+from harness.gating import skipped
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.correctness import QuietProgress
 from harness.gating.real.bench import Bench
@@ -56,12 +57,12 @@ class RealHunt:
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
 
     def run(self) -> None:
-        if self._bench.subject.is_runtime:
+        if self._bench.subject.is_runtime and not self._bench.has_failed:
             for run in self._bench.runs.execute(dict(runtime_runs(self.scheduler.space, self._inquiry.seed))):
                 self._add(run)
                 if run.unknown:
                     self._weak.append(f"the run {run.directory.name} had no verdict")
-        if self._bench.has_new_failure or not self._bench.runs.has_time():
+        if self._bench.has_failed or not self._bench.runs.has_time():
             self._runner.finish()
             return
         try:
@@ -85,6 +86,8 @@ class RealHunt:
         self.scheduler.extend(max(0.0, min(now - began, spare_s)))
 
     def answer(self) -> Answer:
+        if self._bench.is_rejected and not self._bench.cases:
+            return skipped.after_failure()
         state = self._runner.state
         verdicts = Counter(
             "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
@@ -107,6 +110,8 @@ class RealHunt:
         return answer
 
     def _doubts(self) -> Iterator[str]:
+        if self._bench.is_rejected:
+            yield "the change has already failed another question"
         state = self._runner.state
         yield from (entry.why for entry in state.runs if entry.failed or entry.refused)
         yield from state.tried.unconfirmed if state.tried else ()

@@ -11,6 +11,7 @@ from harness.comparing.comparison import SURE
 from harness.comparing.comparison import Answer as Result
 from harness.comparing.metrics import METRICS, WIDE_TOLERANCE
 from harness.comparing.sequential import LOOKS, look
+from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.performance import FLOORS, HEADINGS, table_row
 from harness.gating.real.bench import Bench
@@ -52,11 +53,11 @@ def answer(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> A
         unsure = [result for result in results if result.outcome == "unsure"]
         is_needed = number < PAIRS_MIN or any(map(_looks_worse, unsure))
         is_useful = inquiry.left_s() > 0 and (bool(unsure) or not results)
-        if not (is_needed or is_useful) or bench.has_new_failure or not bench.runs.has_time():
+        if not (is_needed or is_useful) or bench.has_failed or not bench.runs.has_time():
             break
         add_pair(bench, inquiry.seed + number)
-    if bench.has_new_failure:
-        return Answer(summary="The change fails, so its costs were not compared.", skipped=True)
+    if bench.has_failed:
+        return skipped.after_failure()
     pairs = _measured(bench.without_faults)
     found = _answer(pairs, bench.under_kills, tolerances)
     if len(pairs) < PAIRS_MIN:

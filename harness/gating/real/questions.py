@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from harness.campaigns.side_by_side import most_clusters
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import UsageError, as_usage_error, one_line
+from harness.gating import acceptance
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.real import costs, tested
@@ -46,12 +47,12 @@ FIRST_RUN_S = 3600.0
 
 @dataclass
 class RealQuestions:
-    """``directory`` receives the runs. Checked-in lines say that the base has the anomalies in ``accepted``."""
+    """``directory`` receives the runs. ``accepting`` are the checked-in lines that count for this change."""
 
     subject: Subject
     seed: int
     directory: Path
-    accepted: Collection[str]
+    accepting: Collection[acceptance.Acceptance]
     note: Callable[[str], None]
 
     def __post_init__(self) -> None:
@@ -70,8 +71,10 @@ class RealQuestions:
             if not (subject.is_runtime or bench.has_new_failure):
                 with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
                     deployments.run(inquiry)
+                bench.is_rejected = self._stops(deployments.answer([]))
             with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
                 slower = self._costs(inquiry, bench, tolerances)
+            bench.is_rejected |= self._stops(slower)
             hunt_s = max(self._until - time.monotonic(), HUNT_SHARE * subject.seconds)
             with self._asking(CORRECT, min(hunt_s, bench.runs.until - time.monotonic())) as inquiry:
                 hunt = RealHunt(inquiry, bench)
@@ -88,6 +91,12 @@ class RealQuestions:
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
 
+    def _stops(self, answer: Answer) -> bool:
+        """Return whether an answer has a failure that no line accepts."""
+        for finding in answer.findings:
+            acceptance.accept(self.accepting, self.subject.spec.name, finding)
+        return answer.verdict == "invalid"
+
     def _costs(self, inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
         space = bench.prepared.space
         if space.system.is_application and not space.base.drivers:
@@ -99,9 +108,8 @@ class RealQuestions:
         subject = self.subject
         self.note(f"{subject.spec.name}: finding its workloads and faults")
         runs = Runs(pool, self.directory / "runs", time.monotonic() + FIRST_RUN_S)
-        bench = Bench(
-            subject, self._prepared(), runs, Attribution(subject, runs, self.accepted, self._indented)
-        )
+        accepted = acceptance.old_failures(self.accepting, subject.spec.name)
+        bench = Bench(subject, self._prepared(), runs, Attribution(subject, runs, accepted, self._indented))
         self.note(f"{subject.spec.name}: running both versions without faults")
         self._try_base(bench)
         if is_stack(subject.spec):  # its images have been built by now
