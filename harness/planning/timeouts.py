@@ -109,7 +109,8 @@ def quiet_s(subject: Subject) -> float:
     if (
         "settle_s" not in subject.sut.stated
     ):  # it needs no margin, because its nodes are polled until they agree
-        return max(spec.quiet, min(recovery_s, QUIET_S_MAX))
+        has_nothing_to_await = spec.nodes == 1 and not (spec.simulated or spec.disturbances())
+        return spec.quiet if has_nothing_to_await else max(spec.quiet, min(recovery_s, QUIET_S_MAX))
     promised = max(settle_s(subject), PATIENCE * recovery_s)
     start_s = min(START_S, allowance_s(subject) / PATIENCE) if spec.simulated else START_S
     return max(spec.quiet, promised + start_s if promised else 0.0)

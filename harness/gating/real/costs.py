@@ -16,6 +16,7 @@ from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.performance import FLOORS, HEADINGS, table_row
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
+from harness.hunting.load import PATIENCE_S
 from harness.hunting.space import SearchSpace
 from harness.planning.run_options import COUNT_SYNCS, SETTLING_S
 from harness.planning.spec import RunSpec
@@ -33,7 +34,9 @@ Pairs = Sequence[tuple[Run, Run]]
 
 
 def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
-    spec = plain_run(space, seed, RUN_S)
+    """Return a run whose clients wait for slow requests, because a timeout would hide their latency."""
+    patience_s = max(PATIENCE_S, space.base.op_timeout)
+    spec = space.unless_stated(plain_run(space, seed, RUN_S), op_timeout=patience_s)
     options: dict[str, object] = {COUNT_SYNCS.name: True} if counts_syncs else {}
     if spec.functions:
         options[SETTLING_S.name] = 1.0

@@ -26,6 +26,8 @@ from harness.gating.real.deployment import Deployments
 from harness.gating.real.runs import Run, Runs
 from harness.gating.real.shared_programs import reject_shared
 from harness.gating.real.subject import Subject
+from harness.hunting import load
+from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
 from harness.planning.run_options import COUNT_SYNCS
 from harness.planning.upgrades import is_upgrade
@@ -66,8 +68,7 @@ class RealQuestions:
         with LocalPool(min(clusters, 2 * PAIRS_AT_ONCE_MAX, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
             deployments = Deployments(bench)
-            # A failure that needs no fault is cheapest to attribute in a run without any.
-            costs.add_pair(bench, self.seed)
+            self._try_without_faults(bench)
             if not (subject.is_runtime or bench.has_new_failure):
                 with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
                     deployments.run(inquiry)
@@ -90,6 +91,16 @@ class RealQuestions:
         answers[TESTED] = tested.answer(subject, tried, runs, self.directory, required=require_tested)
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
+
+    def _try_without_faults(self, bench: Bench) -> None:
+        """Look for a failure that needs no fault, which is cheapest to attribute in a brief run without any."""
+        space = bench.prepared.space
+        if not load.is_possible(space):
+            costs.add_pair(bench, self.seed)
+            return
+        spec = load.load_run(space, self.seed, telling(space.workloads)[0], load.FIRST_S)
+        [run] = bench.runs.execute({"load": spec})
+        bench.examine(run)
 
     def _stops(self, answer: Answer) -> bool:
         """Return whether an answer has a failure that no line accepts."""
