@@ -17,6 +17,7 @@ from harness.gating.real import costs
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
 from harness.gating.real.deployment import Deployments, mixed_exceptions
+from harness.gating.real.questions import RealQuestions
 from harness.gating.real.runs import Run, Runs
 from harness.gating.real.subject import Subject
 from harness.hunting.preparation import Prepared
@@ -272,3 +273,13 @@ def test_costs_that_are_still_open_do_not_pass():
     assert compared("cpu", [1.5], most=12).verdict == "unknown"
     assert compared("cpu", [1], most=4).verdict == "unknown"
     assert compared("cpu", [1.5], most=12, cpu=100).verdict == "valid"
+
+
+@pytest.mark.parametrize(("limit", "ends"), [(40, True), (60, False)])
+def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
+    lines = [acceptance.Acceptance("kv", "cpu", limit, "of checksums")]
+    questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), lines, str)
+    bench = bench_of(failing())
+    bench.is_rejected = questions._stops(compared("cpu", [1.5]))
+    assert costs.answer(inquiry(0), bench, {}).skipped == ends
+    assert bool(bench.runs.ended) != ends
