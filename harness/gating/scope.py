@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -79,9 +78,9 @@ def _on_changed_runtime(protocols: Sequence[Affected]) -> RunSpec | None:
 
 
 def _ready(base: str, spec: RunSpec) -> str:
-    """Return the directory or image that ``base`` names; empty if it names none that fits the system."""
+    """Return the directory or image that ``base`` names; empty if a directory is missing. Raises UsageError."""
     if spec.env != "docker" or versions.is_stack(spec):
         return str(Path(base).resolve()) if os.path.isdir(base) else ""  # noqa: PTH112 (never raises)
-    with suppress(UsageError):
-        return base if id_of_image(base) else ""
-    return ""
+    if not id_of_image(base):
+        raise UsageError(f"gate: --base: {base} is neither a commit nor a local image; fetch or pull it")
+    return base

@@ -23,7 +23,7 @@ PAIRS_MAX = 20
 PAIRS_IF_UNKNOWN, PAIRS_IF_KNOWN = 8, 3
 """after how many pairs a failure that does not look more frequent is left alone"""
 PAIRS_IF_CONSTANT = 2
-"""how many pairs suffice if the base fails in each; one does if it has crashed for the same reason"""
+"""how many pairs suffice if the base fails in each"""
 LEANING = 0.11
 """At this level a failure looks more frequent, as do 3 runs against none. It is then neither old nor acceptable."""
 
@@ -43,6 +43,9 @@ class Case:
     before: int = 0
     after: int = 0
 
+    def __post_init__(self) -> None:
+        self.failure = self.run.failure(self.sign)
+
     def add(self, base: Run, change: Run) -> None:
         """Count a pair, unless one of its runs has no verdict."""
         if base.unknown or change.unknown:
@@ -51,11 +54,8 @@ class Case:
         self.before += self.sign in base.anomalies
         if self.sign in change.anomalies:
             self.after += 1
-            self.run = change
-
-    @property
-    def failure(self) -> Identity:
-        return self.run.failure(self.sign)
+            if self.failure.matches(change.failure(self.sign)):
+                self.run = change
 
     @property
     def is_new(self) -> bool:
@@ -123,10 +123,9 @@ class Attribution:
     def _is_open(self, case: Case) -> bool:
         if case.looks_new or case.is_side_effect:
             return case.looks_new
-        is_known = self._base_has(case)
-        if case.before == case.pairs >= (1 if is_known and case.failure.crash else PAIRS_IF_CONSTANT):
+        if case.before == case.pairs >= PAIRS_IF_CONSTANT:
             return False
-        is_explained = is_known or case.sign in self._accepted or case.run.is_doubtful
+        is_explained = self._base_has(case) or case.sign in self._accepted or case.run.is_doubtful
         if not is_explained or case.after > case.before:
             return case.pairs < PAIRS_IF_UNKNOWN
         # Other failures may be waiting for what is left of the overrun.
@@ -168,6 +167,10 @@ class Attribution:
         finding.level = "warning"
         if origin == "not attributed" and case.pairs and not case.looks_new:
             finding.text = f"This failure is too rare to tell whether it is new: {case.sign}."
+            if case.before:
+                finding.text = (
+                    f"The base has this anomaly too, but crashes for another reason: {case.failure}."
+                )
             finding.key = OF_THE_BASE + case.sign
         return finding
 

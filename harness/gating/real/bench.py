@@ -42,7 +42,8 @@ class Bench:
         specs = {"base": self.subject.on_base(spec), "change": self.subject.on_change(spec)}
         base, change = self.runs.execute(specs)
         self.attribution.saw_on_base(base)
-        if not set(change.anomalies).issubset(base.anomalies):
+        old = [base.failure(sign) for sign in base.anomalies]
+        if not all(any(map(change.failure(sign).matches, old)) for sign in change.anomalies):
             self.examine(change)
         return base, change
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from harness.campaigns.side_by_side import most_clusters
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import UsageError, as_usage_error, one_line
-from harness.gating import acceptance
+from harness.gating import acceptance, skipped
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.real import costs, tested
@@ -85,17 +85,14 @@ class RealQuestions:
             unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
             answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
         answers[SLOWER] = slower
-        runs = [*hunt.runs, *bench.runs.ended]
-        of_change = [run for run in runs if run.spec.upgrade_from is None]
-        tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
-        answers[TESTED] = tested.answer(subject, tried, runs, self.directory, required=require_tested)
+        answers[TESTED] = self._tested(bench, hunt, required=require_tested)
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
 
     def _try_without_faults(self, bench: Bench) -> None:
         """Look for a failure that needs no fault, which is cheapest to attribute in a brief run without any."""
         space = bench.prepared.space
-        if not load.is_possible(space):
+        if space.nemesis or not load.is_possible(space):
             costs.add_pair(bench, self.seed)
             return
         spec = load.load_run(space, self.seed, telling(space.workloads)[0], load.FIRST_S)
@@ -114,6 +111,14 @@ class RealQuestions:
             summary = "Without drivers there are no operations to measure; add some with --checks."
             return Answer(summary=summary, skipped=True, weak=["no requests were sent"])
         return costs.answer(inquiry, bench, tolerances)
+
+    def _tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:
+        if bench.has_failed:
+            return skipped.after_failure()
+        runs = [*hunt.runs, *bench.runs.ended]
+        of_change = [run for run in runs if run.spec.upgrade_from is None]
+        tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
+        return tested.answer(self.subject, tried, runs, self.directory, required=required)
 
     def _bench(self, pool: LocalPool) -> Bench:
         subject = self.subject

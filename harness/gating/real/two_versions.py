@@ -194,6 +194,8 @@ def _is_same(spec: RunSpec, base: str) -> bool:
         image = IMAGE.of(spec) or declared_image(spec)
         if image == base:
             raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
+        if image and not id_of_image(image):
+            raise UsageError(f"gate: the image under test, {image}, is missing; build or pull it")
         return bool(image) and id_of_image(image) == id_of_image(base)
     return _has_same_files(Path(base), node_programs(spec))
 

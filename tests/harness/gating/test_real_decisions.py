@@ -155,11 +155,13 @@ def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, v
     assert attributed(bench, failures[0].sign, failures=failures).verdict == verdict
 
 
-@pytest.mark.parametrize(("reason", "pairs"), [("OSError: disk full", 1), ("", 2)])
-def test_a_failure_that_the_base_always_has_is_soon_left_alone(reason, pairs):
-    bench = bench_of(lambda _: crashed(reason))
+@pytest.mark.parametrize(
+    ("reason", "origin"), [("OSError: disk full", "old"), ("KeyError", "not attributed")]
+)
+def test_a_constant_crash_of_the_base_explains_only_itself(reason, origin):
+    bench = bench_of(lambda _: crashed("OSError: disk full"))
     bench.examine(Run(SPEC, **crashed(reason)))
-    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(pairs, "old")]
+    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(2, origin)]
 
 
 @pytest.mark.parametrize("pairs", range(5))
