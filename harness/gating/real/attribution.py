@@ -97,7 +97,8 @@ class Attribution:
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
         cases = [Case(sign, run, sign in run.side_effects) for sign in run.anomalies]
-        done, at_once = 0, 1
+        done = 0
+        at_once = max(1, self._runs.pairs_that_fit([run]) // 2)  # the hunt's other runs may not have ended
         while done < PAIRS_MAX:
             still_open = list(filter(self._is_open, cases))
             if not still_open or any(case.is_new for case in cases) or not self._runs.has_time():

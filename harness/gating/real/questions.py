@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
@@ -32,7 +31,6 @@ from harness.hunting.preparation import Prepared, prepare
 from harness.planning.run_options import COUNT_SYNCS
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
-from harness.running.resource_use import cores
 from harness.running.unused_versions import unused_versions
 from harness.storage.launch import read_launches
 from harness.storage.store import RESULTS_FILE
@@ -41,8 +39,8 @@ COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
 """of the budget: the most for costs that do not look worse, and the least for the hunt"""
 OVERRUN_SHARE, OVERRUN_MIN_S = 0.5, 300.0
 """by how much the gate may exceed its budget in order to decide"""
-PAIRS_AT_ONCE_MAX = 4
-"""With the first pair, these can attribute a failure."""
+CLUSTERS_MAX = 10
+"""enough for the five pairs that can attribute a failure"""
 FIRST_RUN_S = 3600.0
 """the limit on the base's first run, in which Compose builds its images"""
 
@@ -64,8 +62,7 @@ class RealQuestions:
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
         subject = self.subject
-        clusters = subject.choices.clusters or 2 * math.ceil(cores())
-        with LocalPool(min(clusters, 2 * PAIRS_AT_ONCE_MAX, most_clusters(subject.spec))) as pool:
+        with LocalPool(min(subject.choices.clusters or CLUSTERS_MAX, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
             deployments = Deployments(bench)
             self._try_without_faults(bench)

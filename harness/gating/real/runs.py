@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import Failure, Job, Place, results
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import SideBySide, is_doubtful
+from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
 from harness.comparing.sides import figures_of
 from harness.diagnosis.identity import Identity
 from harness.hunting.first_runs import telling
@@ -26,6 +26,8 @@ from nemeses.schedule import Schedule
 NO_START = "startup:failed"
 """stands for an anomaly if the cluster did not start"""
 RATE_MAX = 100.0
+GAP_SHARE = 0.1
+"""the time between the starts of two pairs, as a share of their length"""
 
 
 @dataclass(frozen=True)
@@ -95,9 +97,9 @@ class Runs:
         return time.monotonic() > self.due
 
     def pairs_that_fit(self, ended: Sequence[Run]) -> int:
-        """Return how many pairs can run at once, if they use as much as these runs did side by side."""
+        """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts."""
         uses = [run.entry.use for run in ended if run.entry and run.entry.use]
-        if len(uses) < len(ended) or any(use.is_starved for use in uses):
+        if len(uses) < len(ended) or any(run.is_doubtful or run.unknown for run in ended):
             return 1
         heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
         clusters = SideBySide(None, heaviest, self._pool.capacity(), nodes=ended[0].spec.nodes)
@@ -115,7 +117,9 @@ class Runs:
             if not waiting or running >= at_once:
                 return None
             name = waiting.pop()
-            return self._job(name, named[name])
+            # Starts need the most CPU time, so each pair begins a little after the one before it.
+            gap_s = min(max(GAP_S), GAP_SHARE * named[name].time_limit)
+            return replace(self._job(name, named[name]), delay_s=running // 2 * gap_s)
 
         for job, result in results(self._pool, next_job):
             ended[job.name] = result

@@ -128,12 +128,13 @@ def test_pairs_that_run_at_once_are_all_counted():
 
 @pytest.mark.parametrize(
     ("use", "pairs"),
-    [(Use(60, 1, 1), 2), (Use(60, 60_000, 1), 1), (Use(60, 1, 1, starved_s=50), 1), (None, 1)],
+    [(Use(60, 1, 1), 2), (Use(60, 60_000, 1), 1), (None, 1)],
 )
 def test_only_light_pairs_run_at_once(use, pairs):
     runs = Runs(SimpleNamespace(capacity=lambda: 4), Path(), math.inf)
     ended = [Run(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
     assert runs.pairs_that_fit(ended) == pairs
+    assert runs.pairs_that_fit([Run(SPEC, is_doubtful=True, entry=ended[0].entry)]) == 1
 
 
 def crashed(reason, sign="progress:dead-node"):
