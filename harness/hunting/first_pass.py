@@ -199,21 +199,21 @@ def _room_ms(space: SearchSpace, usual_ms: int) -> int:
     return round(1000 * space.base.time_limit) - FIRST_MS if "time_limit" in space.stated else usual_ms
 
 
-def _recovery_ms(spec: RunSpec) -> int:
+def recovery_ms(spec: RunSpec) -> int:
     return round(1000 * (spec.recovery_s or 1.0))
 
 
 def _length_ms(space: SearchSpace, name: str) -> int:
     family, shape = _parsed(name)
     if _nodes(space) > 1 and may_depose(family, shape):
-        return outlasting_ms(_recovery_ms(space.base))
+        return outlasting_ms(recovery_ms(space.base))
     if name == STALL:
         return _stall_ms(space) + CALM_MS
     return CRASH_MS if LIFE in family.takes else OTHER_MS
 
 
 def _stall_ms(space: SearchSpace) -> int:
-    return min(DELAY_US_MAX // 1000, outlasting_ms(_recovery_ms(space.base)))
+    return min(DELAY_US_MAX // 1000, outlasting_ms(recovery_ms(space.base)))
 
 
 def _round_ms(space: SearchSpace, names: Sequence[str]) -> int:
@@ -223,7 +223,7 @@ def _round_ms(space: SearchSpace, names: Sequence[str]) -> int:
 
 def _wait_ms(spec: RunSpec) -> int:
     """Estimate the wait for service after a fault. After about half of them, the cluster serves at once."""
-    return _recovery_ms(spec) // 2
+    return recovery_ms(spec) // 2
 
 
 def waiting_s(spec: RunSpec) -> float:

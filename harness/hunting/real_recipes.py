@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.hunting import expiry_runs, first_pass, growth, load, sweeps
+from harness.hunting import bare_quorums, expiry_runs, first_pass, growth, load, sweeps
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.recipe import Draft, Generated, Recipe
@@ -105,6 +105,10 @@ def _may_expire(draft: Draft) -> bool:
     return after_first_pass(draft) and bool(expiry_runs.waiting_workloads(draft))
 
 
+def _may_hand_over(draft: Draft) -> bool:
+    return after_first_pass(draft) and bare_quorums.is_possible(draft.space)
+
+
 def _may_grow(draft: Draft) -> bool:
     return after_first_pass(draft) and draft.space.stores_large_values
 
@@ -119,6 +123,7 @@ RECIPES = (
     Recipe(first_pass.RECIPE, _first_pass, applies=lambda draft: not after_first_pass(draft)),
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
+    Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 250_000, _may_hand_over),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
     Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),

@@ -1,4 +1,4 @@
-"""Answers "Can it be deployed?" with a canary under kills, a rolling upgrade and a rollback."""
+"""Answers "Can it be deployed?" with canaries under kills and partitions, a rolling upgrade and a rollback."""
 
 from __future__ import annotations
 
@@ -13,13 +13,23 @@ from harness.gating.deployment import MIXED
 from harness.gating.real.attribution import Case, finding_of
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
+from harness.hunting import bare_quorums
+from harness.hunting.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.space import runnable
 from harness.planning.spec import RunSpec
 from harness.storage import logs
+from nemeses.fault import Fault
 from nemeses.phrases import count, listing
 from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
 
-WORDS = {CANARY: "a canary", ROLLING: "a rolling upgrade", ROLLBACK: "a rollback"}
+NEW_LAGS, OLD_LAGS = "new-lags", "old-lags"
+WORDS = {
+    CANARY: "a canary",
+    NEW_LAGS: "a new node that catches up from an old one",
+    OLD_LAGS: "an old node that catches up from a new one",
+    ROLLING: "a rolling upgrade",
+    ROLLBACK: "a rollback",
+}
 RECOVERIES, RUN_S = 12, (10.0, 60.0)
 """the length of a run in recovery times, and its bounds"""
 CONTROLS = 2
@@ -57,6 +67,8 @@ class Deployments:
             yield CANARY, replace(plain, nemesis=[f"{NAME}:{CANARY}", *allowed])
         for name in (ROLLING, ROLLBACK):
             yield name, replace(plain, nemesis=[f"{NAME}:{name}"])
+        if bare_quorums.is_possible(space):
+            yield from ((name, spec) for name, spec in catch_up_runs(plain) if spec.time_limit <= max(RUN_S))
 
     def _examine(self, name: str, run: Run) -> None:
         bench = self._bench
@@ -91,6 +103,25 @@ class Deployments:
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
+
+
+def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:
+    """Yield two runs in which a node falls behind, and is then needed in a quorum with the other version."""
+    nodes = plain.member_names()
+    handover = bare_quorums.long_handover(plain, nodes)
+    for name, upgraded in ((NEW_LAGS, nodes[:1]), (OLD_LAGS, nodes[1:])):
+        steps = [
+            Fault(
+                start_ms=number * CALM_MS,
+                stop_ms=number * CALM_MS + CRASH_MS,
+                family=NAME,
+                shape=CANARY,
+                target=(node,),
+                when_ready=True,
+            )
+            for number, node in enumerate(upgraded, 1)
+        ]
+        yield name, bare_quorums.with_handovers(replace(plain, faults=steps), [handover])
 
 
 def _described(name: str, run: Run) -> str:

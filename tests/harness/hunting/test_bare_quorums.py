@@ -1,0 +1,59 @@
+"""Handovers between bare majorities, in hunts and in the gate's mixed clusters."""
+
+import pytest
+from msgspec.structs import replace
+
+from harness.gating.real.deployment import NEW_LAGS, OLD_LAGS, catch_up_runs
+from harness.hunting import bare_quorums
+from harness.hunting.bare_quorums import Handover
+from harness.hunting.recipe import Draft
+from harness.hunting.space import SearchSpace
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.timeouts import allowance_s
+
+BASE = RunSpec(env="process", nodes=3, recovery_s=1.0)
+FAULTS = {"partition": ["partition:isolated-node"], "kill": ["kill:one"], "power-loss": ["power-loss:one"]}
+SPACE = SearchSpace(BASE, ["register"], FAULTS)
+
+
+@pytest.mark.parametrize(("nodes", "shared"), [("abc", "b"), ("abcd", "bc"), ("abcde", "c")])
+def test_only_the_crashed_nodes_are_in_both_majorities(nodes, shared):
+    lagging, crash, leaving = Handover(nodes, 500, 3000, crash="kill").faults(0)
+    assert set(nodes) - {*lagging.target, *leaving.target} == set(crash.target) == set(shared)
+    assert lagging.start_ms < leaving.start_ms < lagging.stop_ms < leaving.stop_ms
+
+
+@pytest.mark.parametrize("barred", [set(), {"power-loss"}])
+def test_successive_runs_use_each_available_crash(barred):
+    draft = Draft(SPACE, Streams(1), None)
+    draft.hunt.barred = barred
+    faults = []
+    for _ in range(3):
+        spec = bare_quorums.handover_run(draft, Streams(1).stream("test"))
+        draft.hunt.workloads[bare_quorums.RECIPE].append(spec.workload)
+        faults += make_plan(spec).schedule.faults
+    assert {fault.family for fault in faults} == FAULTS.keys() - barred
+    assert {fault.target for fault in faults if fault.family == "kill"} == {("n0",), ("n1",), ("n2",)}
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"base": replace(BASE, nodes=2)},
+        {"faults": {}},
+        {"nemesis": ["kill"]},
+        {"stated": frozenset({"time_limit"})},
+    ],
+)
+def test_handovers_need_three_replicas_and_a_free_choice_of_faults(fields):
+    assert bare_quorums.is_possible(SPACE)
+    assert not bare_quorums.is_possible(replace(SPACE, **fields))
+
+
+@pytest.mark.parametrize(("name", "new"), [(NEW_LAGS, [True, False]), (OLD_LAGS, [False, True])])
+def test_each_version_must_serve_with_only_the_other(name, new):
+    *steps, lagging, shared, leaving = dict(catch_up_runs(BASE))[name].faults
+    assert [fault.target in [step.target for step in steps] for fault in (lagging, shared)] == new
+    assert leaving.stop_ms - lagging.stop_ms > 1000 * allowance_s(make_plan(BASE))
