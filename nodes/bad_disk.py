@@ -75,9 +75,9 @@ class TroubledFiles(PoweredFiles):
         self._trouble.check("pwrite")
         super().pwrite(name, offset, data)
 
-    def fdatasync(self, name: str) -> None:
+    def _flush(self, name: str) -> None:
         self._trouble.check("fdatasync")
-        super().fdatasync(name)
+        super()._flush(name)
         self._trouble.wait()
 
     def rename(self, old: str, new: str) -> None:

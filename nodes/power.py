@@ -4,6 +4,9 @@ Unlike a power loss, killing a process leaves its unsynced writes intact in the 
 each file's last synced length in a sidecar file, ``<name>.synced``. After the kill, ``lose_power`` drops, truncates
 or tears the data beyond that length.
 
+A failed sync marks its pages clean, so later syncs skip them. The length therefore stays at the first skipped byte
+until the node writes that again or cuts it off. Unlike in the simulator, a restart forgets the failure.
+
 In-place overwrites are never undone: the write-ahead log uses them only to record a sync that has already completed.
 Directory changes count as durable immediately, because the log syncs its directory before relying on them.
 """
@@ -35,15 +38,38 @@ class PoweredFiles(RealFiles):
     def __init__(self, path: Path | str) -> None:
         super().__init__(path)
         self._sidecars: dict[str, int] = {}
+        self._skipped: dict[str, int] = {}
+        """file -> the offset of the first byte that a failed sync has left unwritten"""
 
     def append(self, name: str, data: bytes) -> None:
         self._sidecar(name)
         super().append(name, data)
 
+    def pwrite(self, name: str, offset: int, data: bytes) -> None:
+        super().pwrite(name, offset, data)
+        if name in self._skipped and offset <= self._skipped[name] < offset + len(data):
+            del self._skipped[name]
+
+    def truncate(self, name: str, length: int) -> None:
+        super().truncate(name, length)
+        if name in self._skipped and length <= self._skipped[name]:
+            del self._skipped[name]
+
     def fdatasync(self, name: str) -> None:
         sidecar, length = self._sidecar(name), (self.path / name).stat().st_size
+        try:
+            self._flush(name)
+        except OSError:
+            synced = int.from_bytes(os.pread(sidecar, _LENGTH.size, 0), "little")
+            if synced < length:
+                self._skipped[name] = synced
+            raise
+        if name not in self._skipped:
+            os.pwrite(sidecar, _LENGTH.pack(length), 0)
+
+    def _flush(self, name: str) -> None:
+        """Do the disk's part of a sync. Until this returns, a power loss can take the data."""
         super().fdatasync(name)
-        os.pwrite(sidecar, _LENGTH.pack(length), 0)
 
     def rename(self, old: str, new: str) -> None:
         # Rename the sidecar (which holds the synced length) first, in case the node is killed between the renames.
@@ -54,6 +80,8 @@ class PoweredFiles(RealFiles):
         self._forget(new)
         self._sidecars[new] = sidecar
         del self._sidecars[old]
+        if old in self._skipped:
+            self._skipped[new] = self._skipped.pop(old)
         super().rename(old, new)
 
     def remove(self, name: str) -> None:
@@ -82,6 +110,7 @@ class PoweredFiles(RealFiles):
         return fd
 
     def _forget(self, name: str) -> None:
+        self._skipped.pop(name, None)
         fd = self._sidecars.pop(name, None)
         if fd is not None:
             os.close(fd)
