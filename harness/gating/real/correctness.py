@@ -16,27 +16,18 @@ from harness.gating import skipped
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.correctness import QuietProgress
 from harness.gating.real.bench import Bench
-from harness.gating.real.runs import Run, plain_run
+from harness.gating.real.runs import Run
+from harness.gating.real.runtime_runs import runtime_runs
 from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.orchestration import open_runner
 from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.scheduler import Bounds, Goal
-from harness.hunting.space import SearchSpace
-from harness.planning.run_options import VALUE_BYTES, VALUE_BYTES_MAX
-from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 from nemeses.phrases import count
 from splitbrain_io.console import console
 
 RUNS_MIN = 2
 """how many runs with effective faults need a verdict"""
-RUNTIME_FAULTS = {
-    "power-losses": ["power-loss:all", "power-loss:leader"],
-    "broken-connections": ["link:corruption", "kill:one"],
-    "half-open-connections": ["partition", "pause:leader"],
-}
-"""A partition of our own nodes drops frames and keeps the connections open, and a corrupted frame breaks one."""
-RUNTIME_RUN_S = 10.0
 
 
 class RealHunt:
@@ -122,17 +113,3 @@ class RealHunt:
         checked = sum(any(one.effective for one in entry.bite.values()) for entry in entries)
         if checked < RUNS_MIN:
             yield f"allow more --minutes: {count(checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
-
-
-def runtime_runs(space: SearchSpace, seed: int) -> Iterator[tuple[str, RunSpec]]:
-    """Yield the runs that a change to our log or transport always gets, by name."""
-    plain = plain_run(space, seed, RUNTIME_RUN_S)
-    for name, nemesis in RUNTIME_FAULTS.items():
-        yield name, replace(plain, nemesis=nemesis)
-    if space.system.large_values and "register" in space.workloads:
-        options = {
-            **plain.options,
-            VALUE_BYTES.name: VALUE_BYTES_MAX,
-        }  # a `cas` has two, which fill a request
-        slow = replace(plain, workload="register", rate=2.0, concurrency=1, op_timeout=10.0, recovery_s=5.0)
-        yield "largest-messages", replace(slow, options=options | {"workload": {"keys": 1}})

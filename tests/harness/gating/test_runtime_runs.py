@@ -1,0 +1,58 @@
+"""The runs that a change to the runtime always gets."""
+
+import pytest
+
+from harness.gating.real.runtime_runs import runtime_runs
+from harness.hunting.space import SearchSpace
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+
+
+def runs_of(system="raft", workload="register"):
+    base = RunSpec(system=system, env="process", transport="tcp")
+    return dict(runtime_runs(SearchSpace(base, [workload], {}), 1))
+
+
+def of_type(spec, family):
+    return [fault for fault in spec.faults if fault.family == family]
+
+
+def active_at(spec, time_ms):
+    return [fault for fault in spec.faults if fault.start_ms < time_ms < fault.stop_ms]
+
+
+@pytest.mark.parametrize(
+    ("system", "workload"), [("raft", "register"), ("gossip", "g-set"), ("bft", "register")]
+)
+def test_the_fixed_schedules_suit_each_protocol(system, workload):
+    fixed = [spec for spec in runs_of(system, workload).values() if spec.faults]
+    assert fixed
+    for spec in fixed:
+        assert make_plan(spec).schedule.faults == sorted(spec.faults, key=lambda fault: fault.start_ms)
+
+
+@pytest.mark.parametrize("name", ["unfinished-syncs", "failed-syncs", "full-disks"])
+def test_no_two_nodes_are_connected_between_their_recovery_and_the_first_power_loss(name):
+    spec = runs_of()[name]
+    disk, loss = of_type(spec, "disk")[0], of_type(spec, "power-loss")[0]
+    cuts = active_at(spec, loss.start_ms)
+    assert loss.when_ready
+    assert all(cut.family == "partition" and cut.start_ms < disk.stop_ms for cut in cuts)
+    assert len({cut.target for cut in cuts}) == spec.nodes - 1
+
+
+@pytest.mark.parametrize("name", ["failed-syncs", "full-disks"])
+def test_the_last_power_loss_waits_for_a_write_after_the_error(name):
+    spec = runs_of()[name]
+    disk, loss = spec.faults[-2:]
+    assert (disk.family, loss.family, loss.when_ready) == ("disk", "power-loss", True)
+    assert not active_at(spec, loss.start_ms)
+
+
+@pytest.mark.parametrize("family", ["kill", "power-loss"])
+def test_each_kind_of_crash_interrupts_slow_syncs(family):
+    spec = runs_of()["unfinished-syncs"]
+    crash = of_type(spec, family)[-1]
+    [disk] = active_at(spec, crash.start_ms)
+    assert disk.shape == "slow"
+    assert disk.stop_ms < crash.stop_ms
