@@ -28,7 +28,7 @@ DISK_ERRORS = {"failed-syncs": "failed-sync", "full-disks": "full"}
 """name of a run -> its variant of the fault ``disk``"""
 DISK_FAULT_MS = 1_000
 GAP_MS = 100
-ISOLATION_MS = 5_000
+ISOLATION_MS = 8_000
 """long enough for all nodes to restart on a busy machine"""
 SYNC_DELAY_US = 100_000
 """long enough that a sync is nearly always in progress, and short enough that requests succeed"""
