@@ -12,8 +12,9 @@ from itertools import cycle
 
 from msgspec.structs import replace
 
-from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, recovery_ms
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, node_count, recovery_ms
 from harness.hunting.first_runs import telling
+from harness.hunting.generate_long_run import enqueuing
 from harness.hunting.recipe import Draft
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.plan import make_plan
@@ -22,6 +23,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.timeouts import allowance_s
 from nemeses.fault import Fault
 from nemeses.schedule import outlasting_ms
+from nodes.description import minority
 
 RECIPE = "bare-quorums"
 SETS = ("time_limit",)
@@ -40,10 +42,10 @@ class Handover:
     election_ms: int = 0
     """for how long the shared nodes are cut off too at first, so that the lagging ones miss an election"""
     crash: str = ""
-    """the fault type that strikes the shared nodes at the handover"""
+    """the fault type that strikes a shared node at the handover"""
 
     def faults(self, start_ms: int) -> Iterator[Fault]:
-        few = (len(self.nodes) - 1) // 2
+        few = minority(len(self.nodes))
         lagging, shared, leaving = self.nodes[:few], self.nodes[few:-few], self.nodes[-few:]
         switch_ms = start_ms + self.election_ms + self.lag_ms
         # The two partitions overlap, so that the leaving nodes cannot update the lagging ones.
@@ -52,7 +54,7 @@ class Handover:
         if self.election_ms:
             yield _fault("partition", shared, start_ms, start_ms + self.election_ms)
         if self.crash:
-            yield _fault(self.crash, shared, switch_ms, return_ms)
+            yield _fault(self.crash, shared[:1], switch_ms, return_ms)
         yield _fault("partition", leaving, switch_ms, return_ms + self.trial_ms)
 
 
@@ -62,9 +64,12 @@ def _fault(family: str, nodes: Sequence[str], start_ms: int, stop_ms: int) -> Fa
 
 def is_possible(space: SearchSpace) -> bool:
     """Return whether the nodes are equal replicas, of which any minority may be cut off."""
-    is_free = not space.nemesis and space.stated.isdisjoint(SETS)
-    has_replicas = space.base.nodes >= LIVE_NODES and not space.base.groups
-    return is_free and has_replicas and space.has("partition:isolated-node")
+    base, system, nodes = space.base, space.system, node_count(space)
+    is_free = not (space.nemesis or base.upgrade_from) and space.stated.isdisjoint(SETS)
+    has_replicas = min(nodes, base.nodes) >= LIVE_NODES and not (base.groups or system.helpers)
+    tolerated = system.may_fail(nodes) if space.may_lose is None else space.may_lose
+    cut = "partition:isolated-node" if minority(nodes) == 1 else "partition:majority"
+    return is_free and has_replicas and tolerated >= minority(nodes) and space.has(cut)
 
 
 def with_handovers(spec: RunSpec, handovers: Iterable[Handover]) -> RunSpec:
@@ -76,7 +81,10 @@ def with_handovers(spec: RunSpec, handovers: Iterable[Handover]) -> RunSpec:
         end_ms = faults[-1].end_ms
         if end_ms >= RUN_MS:
             break
-    return replace(spec, nemesis=[], faults=faults, time_limit=(end_ms + CALM_MS) / 1000)
+    # Nodes that have nothing to say to each other do not notice a partition.
+    options = {**spec.options, "checker": {"any_fault": True, **spec.options.get("checker", {})}}
+    spec = replace(spec, nemesis=[], faults=faults, time_limit=(end_ms + CALM_MS) / 1000, options=options)
+    return enqueuing(spec)
 
 
 def long_handover(spec: RunSpec, nodes: Sequence[str]) -> Handover:
@@ -91,7 +99,8 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
     space, hunt = draft.space, draft.hunt
     number, workloads = hunt.runs[RECIPE], telling(space.workloads)
     spec = replace(space.base, seed=draft.streams.seed, workload=workloads[number % len(workloads)])
-    spec = space.unless_stated(spec, nodes=max(LIVE_NODES, space.system.nodes_min), rate=max(RATE, spec.rate))
+    rate = spec.rate if spec.drivers else max(RATE, spec.rate)
+    spec = space.unless_stated(spec, nodes=node_count(space), rate=rate)
     names = list(draws.shuffle(spec.member_names()))
     orders = cycle(names[first:] + names[:first] for first in range(len(names)))
     if (number + 1) % 3 == 0:

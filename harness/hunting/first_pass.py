@@ -154,7 +154,7 @@ def _parsed(variant: str) -> tuple[Family, Shape]:
     return family, shape
 
 
-def _nodes(space: SearchSpace) -> int:
+def node_count(space: SearchSpace) -> int:
     is_fixed = "nodes" in space.stated or space.base.groups
     return space.base.nodes if is_fixed else max(LIVE_NODES, space.system.nodes_min)
 
@@ -170,7 +170,7 @@ def _is_simple(space: SearchSpace, name: str) -> bool:
         return False
     family, shape = _parsed(name)
     is_simple = family.name in SHARING and nemeses.built_in(family.name) and shape.series is single
-    return is_simple and shape.nodes_min <= _nodes(space)
+    return is_simple and shape.nodes_min <= node_count(space)
 
 
 def _packed(space: SearchSpace, turns: Iterable[tuple[str, str]]) -> list[PassRun]:
@@ -205,7 +205,7 @@ def recovery_ms(spec: RunSpec) -> int:
 
 def _length_ms(space: SearchSpace, name: str) -> int:
     family, shape = _parsed(name)
-    if _nodes(space) > 1 and may_depose(family, shape):
+    if node_count(space) > 1 and may_depose(family, shape):
         return outlasting_ms(recovery_ms(space.base))
     if name == STALL:
         return _stall_ms(space) + CALM_MS
@@ -239,7 +239,7 @@ def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
     repeats = _room_ms(space, REPEATED_MS) // _round_ms(space, run.faults)
     if repeats < 1 and "time_limit" in space.stated:
         return usual
-    if _nodes(space) > 1:  # these restart slowly, and a second outage could hide what the first has lost
+    if node_count(space) > 1:  # these restart slowly, and a second outage could hide what the first has lost
         repeats = 1
     names = sorted(run.faults * max(1, repeats), key=lambda name: LIFE not in _parsed(name)[0].takes)
     faults = list(_in_turn(space, usual.member_names(), names, Streams(seed).stream(RECIPE)))
@@ -256,7 +256,7 @@ def _usual_run(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
     narrow = replace(space, workloads=[run.workload], nemesis=list(run.faults))
     if all(_is_simple(space, name) for name in run.faults):
         narrow = replace(
-            narrow, base=replace(space.base, nodes=_nodes(space)), stated=space.stated | {"nodes"}
+            narrow, base=replace(space.base, nodes=node_count(space)), stated=space.stated | {"nodes"}
         )
     spec = drawn(narrow, seed)
     if "latency" not in space.base.options:

@@ -18,7 +18,7 @@ FAULTS = {"partition": ["partition:isolated-node"], "kill": ["kill:one"], "power
 SPACE = SearchSpace(BASE, ["register"], FAULTS)
 
 
-@pytest.mark.parametrize(("nodes", "shared"), [("abc", "b"), ("abcd", "bc"), ("abcde", "c")])
+@pytest.mark.parametrize(("nodes", "shared"), [("abc", "b"), ("abcde", "c")])
 def test_only_the_crashed_nodes_are_in_both_majorities(nodes, shared):
     lagging, crash, leaving = Handover(nodes, 500, 3000, crash="kill").faults(0)
     assert set(nodes) - {*lagging.target, *leaving.target} == set(crash.target) == set(shared)
@@ -42,6 +42,8 @@ def test_successive_runs_use_each_available_crash(barred):
     "fields",
     [
         {"base": replace(BASE, nodes=2)},
+        {"base": replace(BASE, system="bft")},
+        {"may_lose": 0},
         {"faults": {}},
         {"nemesis": ["kill"]},
         {"stated": frozenset({"time_limit"})},

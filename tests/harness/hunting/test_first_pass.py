@@ -50,6 +50,15 @@ def test_sweeps_follow_a_pass_over_all_fault_types_and_workloads(call, monkeypat
     assert 0.25 < swept_s / sum(spec.time_limit for spec in made[first:]) < 0.55
 
 
+def test_handovers_follow_the_pass_if_a_minority_may_fail(call, monkeypatch):
+    side_by_side(monkeypatch)
+    install(monkeypatch, lambda _: "valid")
+    space = replace(SPACE, faults={"partition": ["partition:isolated-node"]}, may_lose=1)
+    assert hunted(call, monkeypatch, "--runs=15", "--clusters=1", space=space)[0] == 0
+    recipes = [run.recipe for run in read_state(Path("store/latest")).runs]
+    assert set(recipes[recipes.index("bare-quorums") :]) - {"load"} == {"bare-quorums", "faults"}
+
+
 def test_faults_share_a_run_in_which_crashes_come_first():
     first = specs(WIDE)[0]
     assert (first.workload, first.nodes) == ("g-set", 3)
