@@ -6,7 +6,7 @@ Crashes come first in a run, because a restart would revive a node that an earli
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -132,6 +132,14 @@ def workload_runs(space: SearchSpace, names: Iterable[str]) -> list[PassRun]:
     faults = [*_available(space, CRASH), *_available(space, ISOLATION)]
     faults = faults or [run.faults[0] for run in fault_runs(space)[:1]]
     return [run for name in names for run in _packed(space, [(name, fault) for fault in faults])[:1]]
+
+
+def untried_run(space: SearchSpace, tried: Container[str], draws: Stream) -> PassRun | None:
+    """Return a run like those of the pass, with other variants than the ``tried`` ones; None if there are none."""
+    variants = (variant for name, some in space.faults.items() if name in SHARING for variant in some)
+    untried = draws.shuffle([variant for variant in variants if variant not in tried])
+    workload = draws.choice(telling(space.workloads))
+    return next(iter(_packed(space, [(workload, variant) for variant in untried])), None)
 
 
 def _available(space: SearchSpace, variants: Sequence[str]) -> list[str]:

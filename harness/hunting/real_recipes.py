@@ -17,7 +17,7 @@ from harness.hunting.recipe import Draft, Generated, Recipe
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
-LONGER, FAULTS = "longer", "faults"
+LONGER, VARIANTS, FAULTS = "longer", "variants", "faults"
 ISOLATION_ONE_IN = 3
 """while other workloads await their first load run, one load run in this many still tests isolation"""
 
@@ -113,6 +113,15 @@ def _may_grow(draft: Draft) -> bool:
     return after_first_pass(draft) and draft.space.stores_large_values
 
 
+def _may_vary(draft: Draft) -> bool:
+    return after_first_pass(draft) and not draft.space.nemesis
+
+
+def _variants(draft: Draft, draws: Stream) -> RunSpec | None:
+    run = first_pass.untried_run(draft.space, draft.hunt.variants, draws)
+    return None if run is None else first_pass.spec_of(draft.space, run, draft.streams.seed)
+
+
 def _faults(draft: Draft, _: Stream) -> RunSpec:
     is_heavy = load.is_possible(draft.space) and draft.hunt.runs[FAULTS] % load.HEAVY_ONE_IN == 0
     return load.heavy(draft.space, draft.usual) if is_heavy else draft.usual
@@ -129,3 +138,5 @@ RECIPES = (
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),
     Recipe(FAULTS, _faults),
 )
+OF_A_GATE = (*RECIPES[:2], Recipe(VARIANTS, _variants, 400_000, _may_vary), *RECIPES[2:])
+"""A change may break the handling of any fault, and random runs reach few variants within a gate's budget."""

@@ -149,6 +149,7 @@ class RealScheduler(Scheduler):
         spec, state = run.spec, self._state
         self._turns[spec.workload, saturates(spec)] += 1
         state.workloads[run.recipe].append(spec.workload)
+        state.variants.update(spec.disturbances())
         state.spent_s[run.recipe] += self.expected_s(spec)
         if saturates(spec):
             state.spent_s[run.recipe] += spec.time_limit * (self.clusters.limit - 1)

@@ -33,6 +33,8 @@ class RealState:
     """recipe -> the expected time of its runs. A main phase that saturates the machine counts for all clusters"""
     waiting: list[PassRun] = field(default_factory=list)
     """the runs of the first pass that have not begun"""
+    variants: set[str] = field(default_factory=set)
+    """the fault variants that runs have been given by name"""
     expiries: dict[str, Expiry] = field(default_factory=dict)
     too_short: list[str] = field(default_factory=list)
     """the workloads whose last run ended before their locks or leases could expire"""

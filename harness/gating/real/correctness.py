@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -20,6 +21,7 @@ from harness.gating.real.runs import Run
 from harness.gating.real.runtime_runs import runtime_runs
 from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.orchestration import open_runner
+from harness.hunting.real_recipes import OF_A_GATE
 from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.scheduler import Bounds, Goal
 from harness.storage.store import Store
@@ -43,7 +45,7 @@ class RealHunt:
         bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
         progress = QuietProgress(space, console(), bounds.seconds)
         goal = Goal(is_wanted=lambda _spec, _sign: False, stops=self._stops)
-        kind = ApplicationScheduler if space.turns else RealScheduler
+        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
 

@@ -12,6 +12,7 @@ from harness.hunting import first_pass, sweeps
 from harness.hunting.real_state import PassRun
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from tests.harness.campaigns.fakes import install, side_by_side
 from tests.harness.hunting.scripted_hunts import BASE, FAULTS, SPACE, client, hunted  # noqa: F401
@@ -57,6 +58,21 @@ def test_handovers_follow_the_pass_if_a_minority_may_fail(call, monkeypatch):
     assert hunted(call, monkeypatch, "--runs=15", "--clusters=1", space=space)[0] == 0
     recipes = [run.recipe for run in read_state(Path("store/latest")).runs]
     assert set(recipes[recipes.index("bare-quorums") :]) - {"load"} == {"bare-quorums", "faults"}
+
+
+@pytest.mark.parametrize("stated", [frozenset(), frozenset({"nodes"})])
+def test_runs_of_untried_variants_reach_each_one_and_then_end(stated):
+    space = replace(
+        search_space(RunSpec(env="process", nodes=3, recovery_s=1.0), ["register"]), stated=stated
+    )
+    wanted = {variant for name in first_pass.SHARING for variant in space.faults.get(name, ())}
+    tried = set()
+    for seed in range(len(wanted)):
+        if run := first_pass.untried_run(space, tried, Streams(seed).stream("test")):
+            assert tried.isdisjoint(run.faults)
+            tried.update(make_plan(first_pass.spec_of(space, run, seed)).spec.disturbances())
+    assert wanted <= tried
+    assert run is None
 
 
 def test_faults_share_a_run_in_which_crashes_come_first():
