@@ -92,7 +92,8 @@ class Attribution:
 
     def _base_has(self, case: Case) -> bool:
         """Return whether any run of the base had this failure. A crash for another reason is another failure."""
-        return any(map(case.failure.matches, self._of_base))
+        comparable = (old for old in self._of_base if old.crash or not case.failure.crash)
+        return any(map(case.failure.matches, comparable))
 
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
@@ -169,9 +170,7 @@ class Attribution:
         if origin == "not attributed" and case.pairs and not case.looks_new:
             finding.text = f"This failure is too rare to tell whether it is new: {case.sign}."
             if case.before:
-                finding.text = (
-                    f"The base has this anomaly too, but crashes for another reason: {case.failure}."
-                )
+                finding.text = f"The base has this anomaly too, but not this crash: {case.failure}."
             finding.key = OF_THE_BASE + case.sign
         return finding
 

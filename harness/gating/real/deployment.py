@@ -95,6 +95,10 @@ class Deployments:
         answer = Answer(
             summary=f"Ran {listing(checked) or 'no upgrade'}.", findings=list(self._breaks.values())
         )
+        if CANARY in self._runs and not {NEW_LAGS, OLD_LAGS} <= self._runs.keys():
+            answer.summary += (
+                " Catching up between versions after a partition was not tested in both directions."
+            )
         for name, run in self._runs.items():
             if run.unknown:
                 answer.undecided = f"{WORDS[name]} could not be checked: {run.unknown}"
@@ -125,6 +129,9 @@ def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:
 
 
 def _described(name: str, run: Run) -> str:
+    partitions = run.entry.bite.get("partition") if run.entry else None
+    if partitions and not partitions.effective:
+        return f"{WORDS[name]} (its partitions had no effect)"
     kills = sum(fault.family == "kill" for fault in run.spec.faults)
     return f"{WORDS[name]} with {count(kills, 'kill')}" if kills else WORDS[name]
 

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from harness.campaigns.journal_entry import Bite
 from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Inquiry
@@ -147,6 +148,7 @@ def crashed(reason, sign="progress:dead-node"):
         (crashed("OSError: disk full"), "valid"),
         (crashed("OSError: disk full", "startup:panic"), "valid"),
         (crashed("KeyError: term"), "unknown"),
+        (crashed(""), "unknown"),
     ],
 )
 def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, verdict):
@@ -227,6 +229,16 @@ def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
     deployments = Deployments(bench_of(failing(rolling=pattern)))
     deployments.run(inquiry())
     assert deployments.answer([]).verdict == verdict
+
+
+@pytest.mark.parametrize("effective", [0, 1])
+def test_the_summary_names_skipped_runs_and_partitions_without_effect(effective):
+    entry = SimpleNamespace(bite={"partition": Bite(effective=effective, ineffective=1)})
+    deployments = Deployments(bench_of(lambda _: {"entry": entry}))
+    deployments.run(inquiry())
+    summary = deployments.answer([]).summary
+    assert "not tested" in summary
+    assert ("no effect" in summary) == (not effective)
 
 
 def test_only_the_exceptions_of_mixed_clusters_are_reported(tmp_path):
