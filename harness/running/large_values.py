@@ -17,8 +17,8 @@ from nodes.description import Ask, Translate
 
 FIELDS = {"write": ("value",), "cas": ("from", "to")}
 """type of request -> its fields that hold a register's value"""
-BLANKS = b" \t" * 128
-"""translates each byte to a space or a tab"""
+TABS_MAX = 150_000
+"""about the most tabs in a value: each takes two bytes of JSON, and two values must fit in a request"""
 
 
 def with_large_values(translate: Translate | None, size: int, *, is_random: bool = False) -> Translate | None:
@@ -38,7 +38,9 @@ def _padded(value: object, size: int, is_random: bool) -> str:
     text = json.dumps(value)
     if not is_random:
         return text.ljust(size)
-    return text + shake_128(text.encode()).digest(max(0, size - len(text))).translate(BLANKS).decode()
+    tabs = min(128, 256 * TABS_MAX // size)
+    blanks = (b"\t" * tabs).ljust(256)  # translates each byte to a tab or a space
+    return text + shake_128(text.encode()).digest(max(0, size - len(text))).translate(blanks).decode()
 
 
 def _unpadded(value: object, size: int, is_random: bool) -> object:

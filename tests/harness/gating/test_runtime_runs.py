@@ -1,11 +1,16 @@
 """The runs that a change to the runtime always gets."""
 
+import asyncio
+from unittest.mock import AsyncMock
+
 import pytest
 
 from harness.gating.real.runtime_runs import runtime_runs
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
+from harness.running.large_values import with_large_values
+from nodes.request_limits import BYTES_MAX, rejection
 
 
 def runs_of(system="raft", workload="register"):
@@ -56,3 +61,13 @@ def test_each_kind_of_crash_interrupts_slow_syncs(family):
     [disk] = active_at(spec, crash.start_ms)
     assert disk.shape == "slow"
     assert disk.stop_ms < crash.stop_ms
+
+
+def test_the_largest_request_nearly_fills_the_limit():
+    size = runs_of()["largest-messages"].options["value_bytes"]
+    translate, ask = with_large_values(None, size, is_random=True), AsyncMock()
+    asyncio.run(translate(ask, ask, {"type": "cas", "key": 0, "from": 4, "to": 5}))
+    [body] = ask.call_args.args
+    assert rejection("c1", body) is None
+    assert len(body["from"] + body["to"]) > 0.9 * BYTES_MAX
+    assert body["from"][-1000:] != body["to"][-1000:]
