@@ -127,9 +127,11 @@ def _faults(draft: Draft, _: Stream) -> RunSpec:
     return load.heavy(draft.space, draft.usual) if is_heavy else draft.usual
 
 
-RECIPES = (
+_FIRST = (
     Recipe(load.LOAD, _load, _load_share_ppm, _may_load),
     Recipe(first_pass.RECIPE, _first_pass, applies=lambda draft: not after_first_pass(draft)),
+)
+_LATER = (
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
     Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 250_000, _may_hand_over),
@@ -138,5 +140,6 @@ RECIPES = (
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),
     Recipe(FAULTS, _faults),
 )
-OF_A_GATE = (*RECIPES[:2], Recipe(VARIANTS, _variants, 400_000, _may_vary), *RECIPES[2:])
+RECIPES = (*_FIRST, *_LATER)
+OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, 400_000, _may_vary), *_LATER)
 """A change may break the handling of any fault, and random runs reach few variants within a gate's budget."""
