@@ -7,6 +7,7 @@ another, as an outage does from a crash, or a divergence from a lost write.
 from __future__ import annotations
 
 import re
+import zlib
 from collections.abc import Iterable, Sequence
 
 import msgspec
@@ -60,6 +61,14 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def signs(self) -> tuple[str, ...]:
         return self.sign, *self.also
+
+    @property
+    def name(self) -> str:
+        """Its anomaly, and for a crash a checksum of the reason, as one word that is the same in every run."""
+        if not self.crash:
+            return self.sign
+        checksum = zlib.crc32(b" ".join(_words(self.crash)))
+        return f"{self.sign}:{checksum:08x}"
 
     @property
     def has_cause(self) -> bool:

@@ -61,7 +61,7 @@ def added(change: Change) -> list[Acceptance]:
 
 
 def old_failures(lines: Iterable[Acceptance], protocol: str) -> set[str]:
-    """Return the anomalies that the lines accept as failures of the base."""
+    """Return the names of the failures that the lines accept as those of the base."""
     keys = (line.key for line in lines if line.protocol == protocol)
     return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
 

@@ -6,7 +6,7 @@ if the base is known to have its anomaly: a new defect often shows as the same a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Literal
 
@@ -76,7 +76,7 @@ class Case:
 
 
 class Attribution:
-    """The origins of a gate's failures. Checked-in lines say that the base has the anomalies in ``accepted``."""
+    """The origins of a gate's failures. Checked-in lines say that the base has those named in ``accepted``."""
 
     def __init__(
         self, subject: Subject, runs: Runs, accepted: Collection[str], note: Callable[[str], None]
@@ -94,6 +94,9 @@ class Attribution:
         """Return whether any run of the base had this failure. A crash for another reason is another failure."""
         comparable = (old for old in self._of_base if old.crash or not case.failure.crash)
         return any(map(case.failure.matches, comparable))
+
+    def _is_accepted(self, case: Case) -> bool:
+        return case.failure.name in self._accepted
 
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
@@ -127,7 +130,7 @@ class Attribution:
             return case.looks_new
         if case.before == case.pairs >= PAIRS_IF_CONSTANT:
             return False
-        is_explained = self._base_has(case) or case.sign in self._accepted or case.run.is_doubtful
+        is_explained = self._base_has(case) or self._is_accepted(case) or case.run.is_doubtful
         if not is_explained or case.after > case.before:
             return case.pairs < PAIRS_IF_UNKNOWN
         # Other failures may be waiting for what is left of the overrun.
@@ -143,16 +146,18 @@ class Attribution:
             return "old"
         return "starved" if case.run.is_doubtful and not case.after else "not attributed"
 
-    def report(self, cases: Iterable[Case], answer: Answer) -> None:
+    def report(self, cases: Collection[Case], answer: Answer) -> None:
         """Add a finding for each anomaly and origin. A failure that is not attributed leaves the answer open."""
         findings: dict[str, Finding] = {}
         still_open: dict[str, None] = {}
         for case in cases:
             finding = self._finding(case)
             findings.setdefault(finding.text, finding)
-            if self.origin(case) == "not attributed" and not (finding.key and case.sign in self._accepted):
+            if self.origin(case) == "not attributed" and not (finding.key and self._is_accepted(case)):
                 still_open[case.sign] = None
         answer.findings += findings.values()
+        if any(self.origin(case) == "old" or self._is_accepted(case) for case in cases):
+            answer.weak.append("the base's own failures can hide a new one")
         if still_open:
             answer.undecided = f"{listing(list(still_open))} could not be attributed to either version"
 
@@ -168,10 +173,10 @@ class Attribution:
         finding = finding_of(case, texts[origin])
         finding.level = "warning"
         if origin == "not attributed" and case.pairs and not case.looks_new:
-            finding.text = f"This failure is too rare to tell whether it is new: {case.sign}."
+            finding.text = f"This failure is too rare to tell whether it is new: {case.failure}."
             if case.before:
                 finding.text = f"The base has this anomaly too, but not this crash: {case.failure}."
-            finding.key = OF_THE_BASE + case.sign
+            finding.key = OF_THE_BASE + case.failure.name
         return finding
 
 

@@ -167,6 +167,24 @@ def test_a_constant_crash_of_the_base_explains_only_itself(reason, origin):
     assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(2, origin)]
 
 
+@pytest.mark.parametrize(
+    ("reason", "verdict"), [("IndexError: entry 52", "valid"), ("KeyError: term", "unknown")]
+)
+def test_a_line_accepts_a_rare_crash_only_for_its_reason(reason, verdict):
+    def answer(crash, accepted=()):
+        [failure] = crashed(crash)["failures"]
+        return attributed(bench_of(failing(), accepted), failure.sign, failures=[failure])
+
+    [suggested] = answer("IndexError: entry 7").findings
+    assert answer(reason, [suggested.key.removeprefix(acceptance.OF_THE_BASE)]).verdict == verdict
+
+
+def test_a_failure_of_the_base_makes_a_pass_weak():
+    assert attributed(bench_of(failing(base="L", change="L"))).weak
+    assert attributed(bench_of(failing(), [LOST])).weak
+    assert not attributed(bench_of(failing()), is_doubtful=True).weak
+
+
 @pytest.mark.parametrize("pairs", range(5))
 def test_no_line_accepts_a_failure_that_looked_new_when_time_ran_out(pairs):
     answer = attributed(bench_of(failing(change="L"), [LOST], 2 * pairs))
