@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -131,22 +132,30 @@ class RealQuestions:
         runs.until = self._until + max(OVERRUN_SHARE * subject.seconds, OVERRUN_MIN_S)
         return bench
 
-    def _prepared(self) -> Prepared:
+    def _find_workloads(self) -> Prepared:
         """Prepare on the base, so that a workload which the change breaks is not left out as unsupported.
 
-        A stack is prepared as it is now, because the faults are aimed at its services and connections.
+        A stack is prepared as it is now, because the faults are aimed at its services and connections. So is a
+        system whose base does not run with the new command: its client file may choose by ``place.old_version``.
         """
+        spec, choices = self.subject.spec, self.subject.choices
+        attempt = partial(prepare, say=self._indented, workload=choices.workloads, nemesis=choices.nemesis)
+        if is_stack(spec):
+            return attempt(spec, self._until + FIRST_RUN_S)
+        try:
+            return attempt(replace(spec, version=self.subject.base), self._until)
+        except UsageError as e:
+            self._indented(one_line(f"trying the change, because the base failed with its command: {e}"))
+        return attempt(spec, self._until)
+
+    def _prepared(self) -> Prepared:
+        """Return the workloads, faults and recovery time for runs of the change."""
         subject, choices = self.subject, self.subject.choices
-        spec, until, whose = replace(subject.spec, version=subject.base), self._until, "gate: the base: "
-        if is_stack(subject.spec):
-            spec, until, whose = subject.spec, self._until + FIRST_RUN_S, "gate: "
-        with as_usage_error(UsageError, whose):
-            prepared = prepare(
-                spec, until, self._indented, workload=choices.workloads, nemesis=choices.nemesis
-            )
+        with as_usage_error(UsageError, "gate: "):
+            prepared = self._find_workloads()
         space = prepared.space
         stated = choices.stated | ({"nodes"} & space.system.run_defaults.keys())
-        leads = space.leads if is_stack(spec) else []
+        leads = space.leads if is_stack(subject.spec) else []
         return replace(
             prepared, space=replace(space, base=subject.unmarked(space.base), stated=stated, leads=leads)
         )

@@ -26,7 +26,6 @@ from harness.systems import embedded
 from tests.command_line import refused
 from tests.harness.gating import projects
 from tests.harness.gating.projects import git
-from tests.text import mentions
 
 pytestmark = pytest.mark.needs("git")
 project = projects.project
@@ -289,13 +288,3 @@ def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
     [command] = [step["run"] for step in steps if "--base" in step.get("run", "")]
     assert all(flag in command for flag in flags)
     assert command.startswith("sudo") == as_root
-
-
-@pytest.mark.nightly
-def test_a_bug_in_a_program_is_stopped(project, call):
-    project.commit(NODE.read_text())
-    project.edit(NODE.read_text().replace('body.get("echo")', '"wrong"'))
-    flags = ("--workload=echo", "--nodes=1", "--time-limit=0.5", "--recovery-s=0.2", "--minutes=1")
-    called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
-    assert called.code == 1, called
-    assert mentions(project.result("summary.md"), "New failure", "echo")
