@@ -24,7 +24,7 @@ from benchmarks.gate import OUTCOMES, ROOT, commit_all, findings
 from benchmarks.published_bugs import DIRECTORY, Bug, Version, installed, read_bugs
 from harness.gating.decision import CORRECT
 
-PAIRS = ("redis-7.4.0", "seaweedfs-4.09", "deltalake-0.22.3", "bullmq-6.1.0")
+PAIRS = ("redis-7.4.0", "seaweedfs-4.09", "deltalake-0.22.3", "saq-0.16.1")
 
 
 def select(bug: Bug, version: Version, repository: Path, directory: Path) -> dict[str, str]:
