@@ -1,9 +1,9 @@
-# The protocols of release 0.5.0 are upgraded to the present ones and rolled back, as real processes under faults.
+# The protocols of release 0.6.0 are upgraded to the present ones and rolled back, as real processes under faults.
 # Each node runs the whole tree of its version. The nightly step `upgrades` runs this.
 name: upgrades
 baseline: false
 defaults:
-  upgrade_from: "4181557"
+  upgrade_from: "c998dac2"
   env: process
   transport: tcp
   nodes: 4
