@@ -12,7 +12,7 @@ import pytest
 from harness.gating import acceptance, base_checks, deployment
 from harness.gating.answers import Answer
 from harness.gating.change import Change
-from harness.gating.decision import CHECKED, SLOWER, TESTED, Decision
+from harness.gating.decision import CHECKED, NOTICED, SLOWER, Decision
 from harness.gating.gate import Gate, affected
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning import versions
@@ -221,8 +221,8 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
-    assert answers[TESTED].weak
-    assert answers[TESTED].findings[0].places[0].file == "nodes/tcp/seal.py"
+    assert answers[NOTICED].weak
+    assert answers[NOTICED].findings[0].places[0].file == "nodes/tcp/seal.py"
 
 
 def test_a_decision_of_the_previous_release_opens():
