@@ -10,7 +10,8 @@ import argparse
 import os
 import shutil
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +29,7 @@ from harness.diagnosis.console import run_headline
 from harness.errors import FAILED, INTERRUPTED, INVALID, OK, USAGE, HarnessError, UsageError, nearest
 from harness.report import run_report
 from harness.running.replay import replay
+from harness.shrinking.inspection import STEPS_VARIABLE
 from harness.shrinking.search import shrink
 from harness.storage.store import Store
 from nodes.bugs import BUGS
@@ -95,6 +97,19 @@ def main(argv: Sequence[str] | None = None) -> int:
         return INTERRUPTED
 
 
+@contextmanager
+def _without_diagrams() -> Iterator[None]:
+    """Skip the replays for sequence diagrams, which take longer than the runs, unless the user asks for steps."""
+    if STEPS_VARIABLE in os.environ:
+        yield
+        return
+    os.environ[STEPS_VARIABLE] = "0"
+    try:
+        yield
+    finally:
+        del os.environ[STEPS_VARIABLE]
+
+
 class _Progress(PlainProgress):
     """Prints a short line for each run. It shows no total, because the search for the bug ends at its first find."""
 
@@ -125,7 +140,8 @@ class Demo:
         check_plan(planned, "demo")
         runner = CampaignRunner(campaign, planned, "demo", self.store, _Progress())
         runner.open(resume=False)
-        judgement = runner.run(os.cpu_count() or 1)
+        with _without_diagrams():  # the minimized run gets one
+            judgement = runner.run(os.cpu_count() or 1)
         self.failures += [line for line in judgement.lines if line.startswith("NOT")]
         say("")
         if table := fault_table(runner.state.runs):
