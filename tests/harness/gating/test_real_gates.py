@@ -1,12 +1,14 @@
 """Whole gates on real nodes, with each kind of base."""
 
-import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
+import docker
 import pytest
 
+from harness.live.containers.base import BASE
 from tests.command_line import refused
 from tests.harness.gating import projects
 from tests.text import mentions
@@ -47,12 +49,14 @@ def test_a_directory_whose_program_needs_another_command(project, call, tmp_path
 def images(project):
     """Yield the tags of an image with the toy server, and of one with a bug."""
     tags = {f"splitbrain-test:{uuid4().hex}": source for source in (SERVER, WRONG_SERVER)}
-    (project.root / "Dockerfile").write_text("FROM splitbrain-base\nCOPY server.py /\n")
-    for tag, source in tags.items():
-        (project.root / "server.py").write_text(source)
-        subprocess.run(["docker", "build", "--tag", tag, project.root], check=True, capture_output=True)
-    yield list(tags)
-    subprocess.run(["docker", "rmi", *tags], check=True, capture_output=True)
+    (project.root / "Dockerfile").write_text(f"FROM {BASE}\nCOPY server.py /\n")
+    with closing(docker.from_env()) as client:
+        for tag, source in tags.items():
+            (project.root / "server.py").write_text(source)
+            client.images.build(path=str(project.root), tag=tag, rm=True)
+        yield list(tags)
+        for tag in tags:
+            client.images.remove(tag)
 
 
 @pytest.mark.needs("docker")
