@@ -5,7 +5,7 @@
 The bugs, the requirements and ``--directory`` are those of benchmarks/published_bugs.py. Each pull request gets a
 repository with the client file or the stack, and changes only which installed packages they use. The exit code is 1
 unless the gate finds a new failure in exactly the changes to a buggy version. Findings about deployment and costs are
-only printed, because real releases may differ in those.
+accepted and printed, because real releases may differ in those, and they would end the gate before its hunt.
 """
 
 from __future__ import annotations
@@ -22,7 +22,11 @@ from pathlib import Path
 
 from benchmarks.gate import OUTCOMES, ROOT, commit_all, findings
 from benchmarks.published_bugs import DIRECTORY, Bug, Version, installed, read_bugs
+from harness.gating import acceptance
 from harness.gating.decision import CORRECT
+from harness.gating.deployment import MIXED
+from harness.gating.real.costs import DECIDING
+from nemeses.types.upgrade import ROLLBACK
 
 PAIRS = ("redis-7.4.0", "seaweedfs-4.09", "deltalake-0.22.3", "saq-0.16.1")
 
@@ -49,6 +53,12 @@ def select(bug: Bug, version: Version, repository: Path, directory: Path) -> dic
     return os.environ | variables
 
 
+def accept_other_differences(bug: Bug, repository: Path) -> None:
+    keys = [MIXED, ROLLBACK, *(f"{metric} up to {sys.maxsize}%" for metric in DECIDING)]
+    lines = (f"{Path(bug.system).stem} {key} because it is another release\n" for key in keys)
+    (repository / acceptance.FILE).write_text("".join(lines))
+
+
 def is_decided_correctly(name: str, bug: Bug, to: str, options: argparse.Namespace) -> bool:
     """Gate the change to the buggy or to the fixed version, and print the result."""
     assert bug.fixed is not None
@@ -60,6 +70,7 @@ def is_decided_correctly(name: str, bug: Bug, to: str, options: argparse.Namespa
     shutil.copytree(ROOT / files, repository / files, ignore=shutil.ignore_patterns("__pycache__"))
     select(bug, base, repository, options.directory)
     commit_all(repository)
+    accept_other_differences(bug, repository)
     environment = select(bug, change, repository, options.directory)
     environment["XDG_CACHE_HOME"] = str(store / "cache")  # a database's own user must be able to read it
 
@@ -75,10 +86,12 @@ def is_decided_correctly(name: str, bug: Bug, to: str, options: argparse.Namespa
     sections = json.loads((store / "gate/latest/gate.json").read_bytes())["sections"]
     remarks = [finding["text"] for finding in findings(sections, "failure")]
     remarks += filter(None, (section["answer"]["undecided"] for section in sections))
-    for remark in remarks:
+    [correct] = [section for section in sections if section["question"] == CORRECT]
+    for remark in (*remarks, correct["answer"]["summary"]):
         print(f"  {remark}", flush=True)
-    new = findings([section for section in sections if section["question"] == CORRECT], "failure")
-    return bool(new) == (to == "buggy")
+    if findings([correct], "failure"):
+        return to == "buggy"
+    return to == "fixed" and bool(correct["answer"]["report"])  # a hunt without runs has none
 
 
 def is_pair(bug: Bug) -> bool:
