@@ -86,9 +86,18 @@ class Attribution:
         self._accepted = accepted
         self._note = note
         self._of_base: set[Identity] = set()
+        self._base_under_faults: list[Run] = []
 
     def saw_on_base(self, run: Run) -> None:
         self._of_base.update(map(run.failure, run.anomalies))
+        if run.spec.faults and not run.unknown:
+            self._base_under_faults.append(run)
+
+    def _is_constant(self, case: Case) -> bool:
+        """Return whether the base always had this anomaly, so that the change cannot have it more often."""
+        runs = self._base_under_faults
+        is_in_all = len(runs) >= PAIRS_IF_CONSTANT and all(case.sign in run.anomalies for run in runs)
+        return case.before == case.pairs >= (1 if is_in_all else PAIRS_IF_CONSTANT)
 
     def _base_has(self, case: Case) -> bool:
         """Return whether any run of the base had this failure. A crash for another reason is another failure."""
@@ -128,7 +137,7 @@ class Attribution:
     def _is_open(self, case: Case) -> bool:
         if case.looks_new or case.is_side_effect:
             return case.looks_new
-        if case.before == case.pairs >= PAIRS_IF_CONSTANT:
+        if self._is_constant(case):
             return False
         is_explained = self._base_has(case) or self._is_accepted(case) or case.run.is_doubtful
         if not is_explained or case.after > case.before:

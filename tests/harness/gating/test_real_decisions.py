@@ -120,6 +120,16 @@ def test_an_old_failure_hides_no_new_one():
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
 
 
+@pytest.mark.parametrize(("earlier", "pairs"), [([], 2), ([[LOST]], 1), ([[LOST], []], 2)])
+def test_a_base_that_always_fails_needs_one_pair(earlier, pairs):
+    spec = RunSpec(faults=[Fault(start_ms=1, stop_ms=2, family="kill", shape="all", target="all")])
+    bench = bench_of(failing(base="L", change="L"))
+    for anomalies in earlier:
+        bench.attribution.saw_on_base(Run(spec, anomalies=anomalies))
+    bench.examine(Run(spec, anomalies=[LOST]))
+    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(pairs, "old")]
+
+
 def test_pairs_that_run_at_once_are_all_counted():
     bench = bench_of(failing(change="L"))
     bench.runs.pairs_that_fit = lambda _: 3
