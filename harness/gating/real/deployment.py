@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -37,9 +37,10 @@ CONTROLS = 2
 
 
 class Deployments:
-    """The runs in which both versions are in one cluster."""
+    """The runs in which both versions are in one cluster. Checked-in lines accept the findings in ``accepted``."""
 
-    def __init__(self, bench: Bench) -> None:
+    def __init__(self, bench: Bench, accepted: Collection[str] = ()) -> None:
+        self._accepted = accepted
         self._bench = bench
         self._runs: dict[str, Run] = {}
         self._cases: list[Case] = []
@@ -72,20 +73,34 @@ class Deployments:
 
     def _examine(self, name: str, run: Run) -> None:
         bench = self._bench
+        key = ROLLBACK if name == ROLLBACK else MIXED
+        if key in self._accepted and run.anomalies and self._passes_alone(run):
+            # An intended break needs no proof, whose repetitions would take the time of the hunt.
+            text = (
+                f"{WORDS[name].capitalize()} failed where the new version alone passed: {run.anomalies[0]}."
+            )
+            self._breaks[key] = Finding(text=text, key=key, details=[run.why], run=str(run.directory))
+            return
         for case in bench.attribution.examine(run):
             if not case.is_new:
                 self._cases.append(case)
                 continue
-            alone = bench.subject.on_change(run.spec)
-            controls = bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
+            controls = self._controls(run)
             if failed := next((one for one in controls if case.sign in one.anomalies), None):
                 bench.examine(failed)
             if any(one.unknown for one in controls) or bench.has_new_failure:
                 self._cases.append(case)  # it may be no incompatibility, so no line accepts it
                 continue
-            key = ROLLBACK if name == ROLLBACK else MIXED
             text = f"{WORDS[name].capitalize()} fails where each version alone passes: {case.sign}."
             self._breaks[key] = finding_of(case, text, key)
+
+    def _controls(self, run: Run) -> list[Run]:
+        """Repeat a run with the new version alone."""
+        alone = self._bench.subject.on_change(run.spec)
+        return self._bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
+
+    def _passes_alone(self, run: Run) -> bool:
+        return not any(one.anomalies or one.unknown for one in self._controls(run))
 
     def answer(self, unmixed: Iterable[Run]) -> Answer:
         """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""

@@ -65,7 +65,8 @@ class RealQuestions:
         subject = self.subject
         with LocalPool(min(subject.choices.clusters or CLUSTERS_MAX, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
-            deployments = Deployments(bench)
+            accepted = {line.key for line in self.accepting if line.protocol == subject.spec.name}
+            deployments = Deployments(bench, accepted)
             self._try_without_faults(bench)
             if not (subject.is_runtime or bench.has_new_failure):
                 with self._asking(DEPLOYABLE, subject.seconds) as inquiry:

@@ -281,6 +281,17 @@ def test_only_the_exceptions_of_mixed_clusters_are_reported(tmp_path):
     assert mentions(finding.text, "KeyError", "2 times")
 
 
+@pytest.mark.parametrize(("change", "is_a_bug"), [(".", False), ("L", True)])
+def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(change, is_a_bug):
+    bench = bench_of(failing(rollback="L", change=change))
+    deployments = Deployments(bench, ["rollback"])
+    deployments.run(inquiry())
+    [finding] = deployments.answer([]).findings
+    assert finding.key == ("" if is_a_bug else "rollback")
+    assert bench.has_new_failure == is_a_bug
+    assert (sum(bool(run.anomalies) for run in bench.runs.ended) > 1) == is_a_bug
+
+
 def compared(metric, factors, most=math.inf, **tolerances):
     """The machine's load triples between pairs. The question has no time of its own left."""
     loads, factors = cycle([1, 1, 3, 3]), cycle(factors)
