@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import pwd
 import shutil
 import subprocess
 from collections.abc import Callable, Iterable, Mapping
@@ -89,6 +90,11 @@ def _seccomp() -> str:
     return points.missing()
 
 
+def _login() -> str:
+    shells = [Path(user.pw_shell).name for user in pwd.getpwall() if user.pw_uid == os.getuid()]
+    return "this account cannot log in" if {"nologin", "false"}.intersection(shells) else ""
+
+
 def _file(path: str) -> Callable[[], str]:
     return lambda: "" if Path(path).exists() else f"{path} does not exist"
 
@@ -114,7 +120,7 @@ NEEDS = {
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
     "ssh": Need(("ssh", "ssh-keygen"), ("openssh-client",)),
-    "sshd": Need(("sshd",), ("openssh-server",), includes=("ssh", "ps"), privileged=True),
+    "sshd": Need(("sshd",), ("openssh-server",), includes=("ssh", "ps"), privileged=True, missing=_login),
     "strace": Need(("strace",), ("strace",)),
     # networks, containers and faults
     "ip": Need(("ip", "ss", "tc"), ("iproute2",)),
