@@ -45,6 +45,7 @@ class Deployments:
         self._runs: dict[str, Run] = {}
         self._cases: list[Case] = []
         self._breaks: dict[str, Finding] = {}
+        self._unexamined: list[str] = []
 
     def run(self, inquiry: Inquiry) -> None:
         bench = self._bench
@@ -57,6 +58,8 @@ class Deployments:
         for name, run in self._runs.items():
             if not (MIXED in self._breaks or bench.has_new_failure):
                 self._examine(name, run)
+            elif run.anomalies:
+                self._unexamined.append(WORDS[name])
 
     def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
         space, subject = self._bench.prepared.space, self._bench.subject
@@ -119,6 +122,8 @@ class Deployments:
                 answer.undecided = f"{WORDS[name]} could not be checked: {run.unknown}"
             elif run.anomalies and self._bench.has_new_failure and not self._cases:
                 answer.undecided = f"{WORDS[name]} failed, but so does the new version alone"
+        if self._unexamined:
+            answer.weak.append(f"{listing(self._unexamined)} failed too, which was not examined")
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer

@@ -59,6 +59,7 @@ class RealQuestions:
     def __post_init__(self) -> None:
         self._until = time.monotonic() + self.subject.seconds
         self._seconds: dict[str, float] = {}
+        self._weak: list[str] = []
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
@@ -80,6 +81,7 @@ class RealQuestions:
                 hunt = RealHunt(inquiry, bench)
                 hunt.run()
         answers = {CORRECT: hunt.answer()}
+        answers[CORRECT].weak += self._weak
         if not subject.is_runtime:  # each built-in protocol has its own answer
             unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
             answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
@@ -146,7 +148,8 @@ class RealQuestions:
         try:
             return attempt(replace(spec, version=self.subject.base), self._until)
         except UsageError as e:
-            self._indented(one_line(f"trying the change, because the base failed with its command: {e}"))
+            self._indented(one_line(f"trying the change, because this failed on the base: {e}"))
+        self._weak.append("the workloads were found on the change, so one that it breaks may be left out")
         return attempt(spec, self._until)
 
     def _prepared(self) -> Prepared:

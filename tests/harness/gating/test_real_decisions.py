@@ -14,6 +14,7 @@ from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.change import Change
 from harness.gating.decision import CORRECT, Section
+from harness.gating.deployment import MIXED
 from harness.gating.real import costs
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
@@ -290,6 +291,13 @@ def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(chang
     assert finding.key == ("" if is_a_bug else "rollback")
     assert bench.has_new_failure == is_a_bug
     assert (sum(bool(run.anomalies) for run in bench.runs.ended) > 1) == is_a_bug
+
+
+@pytest.mark.parametrize(("rollback", "is_weak"), [(".", False), ("S", True)])
+def test_a_failure_after_an_accepted_break_makes_the_pass_weak(rollback, is_weak):
+    deployments = Deployments(bench_of(failing(rolling="L", rollback=rollback)), [MIXED])
+    deployments.run(inquiry())
+    assert bool(deployments.answer([]).weak) == is_weak
 
 
 def compared(metric, factors, most=math.inf, **tolerances):

@@ -43,6 +43,7 @@ def test_a_directory_whose_program_needs_another_command(project, call, tmp_path
         CLIENT.replace("SERVER, place", 'SERVER, *([] if place.old_version else ["é" * 99]), place')
     )
     assert_stopped(project, call("gate", f"--base={old}", "--system=client.py", *BRIEF))
+    assert mentions(project.result("gate.json"), "workloads", "left out")
 
 
 @pytest.fixture
