@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nodes.kv import KeyValue
+from tests.sample_size import sized
 from tests.text import mentions
 
 KEYS = st.one_of(st.integers(0, 2), st.sampled_from(["a", "b"]))
@@ -158,7 +159,7 @@ def meaning(reply):
     return None
 
 
-@settings(max_examples=200, deadline=None, derandomize=True)
+@settings(max_examples=sized(50, 200), deadline=None, derandomize=True)
 @given(requests=st.lists(REQUESTS, max_size=25))
 def test_responses_match_the_oracle(requests):
     machine, oracle = KeyValue(), Oracle()

@@ -9,6 +9,7 @@ import pytest
 
 from nodes.host import Draws
 from tests.nodes.parsers import TARGETS
+from tests.sample_size import sized
 
 ODD = b"\x00\x01\x7f\x80\xc0\xc1\xff"
 
@@ -23,7 +24,7 @@ def mutated(data: bytes, draws: Draws) -> bytes:
 
 
 @pytest.mark.parametrize("name", TARGETS)
-@pytest.mark.parametrize("count", [400, pytest.param(20_000, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("count", [sized(100, 400), pytest.param(20_000, marks=pytest.mark.nightly)])
 def test_a_parser_keeps_its_property(name: str, count: int) -> None:
     target, draws = TARGETS[name], Draws(count)
     inputs = [

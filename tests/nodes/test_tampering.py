@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Annotated, Literal
 
 import msgspec
+import pytest
 
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_short_run import usual_short_run
@@ -69,6 +70,7 @@ def tampered_runs():
             yield batch(space, range(seed, seed + 1))
 
 
+@pytest.mark.nightly
 def test_tendermint_tolerates_tampering():
     made = list(islice(tampered_runs(), sized(4, 300)))
     assert not [failure for one in made for failure in one.failed]

@@ -84,6 +84,7 @@ def test_the_same_seed_gives_the_same_bytes_in_another_process(here, tmp_path, h
     assert recorded(tmp_path, spec(), hash_seed) == sums(here[0])
 
 
+@pytest.mark.nightly
 def test_the_same_seed_gives_the_same_bytes_twice_in_one_process(here, tmp_path):
     again = execute(spec(), tmp_path, report=False)
     assert sums(tmp_path) == sums(here[0])

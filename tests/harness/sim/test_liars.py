@@ -20,6 +20,7 @@ def run(folder: Path, nemesis: str, seed: int = 1, **options: Any) -> Outcome:
     return execute(spec, folder, report=False)
 
 
+@pytest.mark.nightly_except("equivocate")
 @pytest.mark.parametrize("shape", ["equivocate", "replay"])
 def test_raft_believes_what_one_member_says(tmp_path: Path, shape: str) -> None:
     outcome = run(tmp_path, f"byzantine:{shape}")
@@ -33,6 +34,7 @@ def test_gossip_spreads_what_one_member_says(tmp_path: Path) -> None:
     assert "phantom-element" in outcome.summary["anomalies"]
 
 
+@pytest.mark.nightly_except("withhold")
 @pytest.mark.parametrize("shape", ["delay", "withhold"])
 def test_what_looks_like_a_bad_network_raft_bears(tmp_path: Path, shape: str) -> None:
     """No checker blames the others for a liar's silence."""
@@ -58,7 +60,7 @@ def chain(folder: Path, nemesis: str, **options: Any) -> Outcome:
     return execute(spec, folder, report=False)
 
 
-@pytest.mark.nightly_except("equivocate")
+@pytest.mark.nightly
 @pytest.mark.parametrize("shape", ["equivocate", "twin", "amnesia", "censor"])
 def test_of_four_members_of_a_chain_one_may_lie(tmp_path: Path, shape: str) -> None:
     assert chain(tmp_path, f"byzantine:{shape}").verdict == "valid"

@@ -40,7 +40,7 @@ def test_what_cannot_change_its_members_is_refused(change: dict[str, object], sa
         make_plan(replace(SPEC, **change))
 
 
-@pytest.mark.nightly_except("raft-register-nemesis1")
+@pytest.mark.nightly
 @pytest.mark.parametrize("nemesis", [["membership"], ["membership", "kill", "partition"]])
 @pytest.mark.parametrize(("system", "workload"), [("gossip", "g-set"), ("raft", "register")])
 def test_members_come_and_go_and_nothing_is_lost(

@@ -179,6 +179,7 @@ def test_wrong_steps_are_rejected(spec, place):
         make_plan(spec)
 
 
+@pytest.mark.nightly_except("raft-2")
 @pytest.mark.parametrize("seeds", [2, pytest.param(100, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
 def test_the_written_steps_repeat_a_search(system, seeds):

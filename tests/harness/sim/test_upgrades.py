@@ -34,7 +34,7 @@ def executed(spec: RunSpec):
     return recording, {result.checker: result for result in recording.results()}
 
 
-@pytest.mark.nightly_except("edits1", "edits5")
+@pytest.mark.nightly_except("edits1")
 @pytest.mark.parametrize(
     "edits",
     [

@@ -23,6 +23,7 @@ from nodes.bft.messages import (
 from nodes.bft.system import SYSTEM
 from nodes.kernel import Receive, Request
 from tests.nodes.bft.chain import Chain, nothing, write
+from tests.sample_size import sized
 
 TIMERS = ("status", "propose", "prevote", "precommit")
 OK = {"type": "write_ok"}
@@ -94,7 +95,7 @@ def test_a_request_that_one_member_knows_reaches_the_others():
     assert chain.replies["c1", 1] == {"n3": OK}
 
 
-@pytest.mark.splitbrain(seeds=20)
+@pytest.mark.splitbrain(seeds=sized(3, 20))
 def test_whoever_dies_says_nothing_else_after_it(seed):
     """Members die at any moment, and their statements before and after that never contradict each other."""
     draw = Streams(seed).stream("deaths")

@@ -17,6 +17,7 @@ from nodes.bft.sessions import NUMBERS, Sessions
 from nodes.bft.system import sign
 from nodes.kernel import Receive
 from tests.nodes.bft.chain import Chain, nothing, write
+from tests.sample_size import sized
 
 TIMERS = ("status", "propose", "prevote", "precommit")
 OK = {"type": "write_ok"}
@@ -151,7 +152,7 @@ def test_what_is_known_of_a_clients_earlier_requests():
     assert told.answer("c1", (1 << 62) - 1) == sessions.OVERTAKEN
 
 
-@pytest.mark.splitbrain(seeds=20)
+@pytest.mark.splitbrain(seeds=sized(3, 20))
 def test_every_request_is_answered_once_and_truly(seed):
     """Clients have several requests under way, each at some of the members, while messages are lost."""
     draw = Streams(seed).stream("requests")

@@ -41,7 +41,10 @@ def anomalies(spec):
     return set(signs(recording.results()))
 
 
-@pytest.mark.parametrize(("nodes", "runs"), [(4, sized(12, 400)), (5, sized(5, 100)), (7, sized(2, 100))])
+@pytest.mark.nightly_except("5")
+@pytest.mark.parametrize(
+    ("nodes", "runs"), [(4, sized(12, 400)), (5, sized(5, 100)), (7, sized(2, 100))], ids=["4", "5", "7"]
+)
 def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
     made = list(islice(improvised(nodes=nodes), runs))
     assert not [failure for one in made for failure in one.failed]

@@ -148,7 +148,7 @@ def test_who_gives_a_false_state_or_none_is_passed_over(lie):
     assert len(chain.told("n3", "false_state")) == ("text" in lie)
 
 
-@pytest.mark.splitbrain(seeds=sized(4, 20))
+@pytest.mark.splitbrain(seeds=sized(1, 20))
 def test_members_that_come_and_go_end_in_one_state(seed):
     """One is away at a time, for a few heights or many, and any may die. n0's snapshots are false."""
     draw = Streams(seed).stream("absences")

@@ -49,7 +49,7 @@ def seen(one, crdt):
 
 
 @pytest.mark.parametrize("crdt", KINDS)
-@settings(max_examples=sized(20, 60), deadline=None, derandomize=True)
+@settings(max_examples=sized(10, 60), deadline=None, derandomize=True)
 @given(steps=STEPS, data=st.data())
 def test_replicas_that_had_the_same_updates_show_the_same(crdt, steps, data):
     replicas = played(steps, crdt)

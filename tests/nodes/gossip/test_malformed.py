@@ -90,7 +90,7 @@ def storm(seed, steps):
             assert again.core.replica.log.have == replica.log.have
 
 
-@pytest.mark.splitbrain(seeds=sized(6, 1000))
+@pytest.mark.splitbrain(seeds=sized(2, 1000))
 def test_no_input_raises_or_spoils_the_log(seed):
     storm(seed, 300)
 

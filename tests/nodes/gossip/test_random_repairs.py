@@ -58,7 +58,7 @@ class Cluster(Few):
                     self.flight += [(send.to, more) for more in sent(effects)]
 
 
-@pytest.mark.splitbrain(seeds=sized(50, 1000))
+@pytest.mark.splitbrain(seeds=sized(5, 1000))
 def test_no_register_empties_no_value_returns_and_all_converge(seed):
     cluster = Cluster(seed)
     had = {node: (set(), frozenset(), frozenset()) for node in NODES}

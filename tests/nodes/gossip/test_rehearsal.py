@@ -99,7 +99,7 @@ class Cluster:
         return self.log
 
 
-@pytest.mark.splitbrain(seeds=sized(5, 1000))
+@pytest.mark.splitbrain(seeds=sized(1, 1000))
 def test_correct_nodes_pass(seed):
     Cluster(seed, crashes=True).run()
 

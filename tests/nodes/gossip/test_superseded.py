@@ -70,7 +70,7 @@ def standing(one):
     return {dot for cell in one.data._cells.values() for slot in cell.values() for dot in slot}
 
 
-@settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
+@settings(max_examples=sized(20, 150), deadline=None, derandomize=True)
 @given(steps=STEPS)
 def test_a_replica_shows_at_any_time_what_the_updates_that_it_has_come_to(steps):
     world = World()

@@ -25,7 +25,7 @@ from nodes.raft.messages import Forwarded, RequestPreVote, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
 from tests.nodes.raft.paper.members import Checked
-from tests.sample_size import seeds
+from tests.sample_size import seeds, sized
 
 SEEDS_MAX = 100
 SESSION_MS = 1000
@@ -278,7 +278,7 @@ def test_a_leader_need_not_follow_the_hint_in_a_rejection(monkeypatch):
         if kind == "invariant":
             failed.append(data["why"])
 
-    for seed in range(20):
+    for seed in range(sized(5, 20)):
         Recording(make_plan(short_run(space, seed)), None).make(None, observe)
     assert failed == []
 
