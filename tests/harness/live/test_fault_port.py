@@ -99,7 +99,7 @@ async def state(cluster: Cluster, node: str) -> NodeState:
     return (await cluster.observe())[node]
 
 
-@everywhere(nightly=())
+@everywhere(nightly=("stdio", "tcp"))
 def test_a_cut_refuses_one_direction_until_the_last_one_is_released(play: Play) -> None:
     """There are two members, of which neither can commit alone."""
 
@@ -125,7 +125,7 @@ def test_a_cut_refuses_one_direction_until_the_last_one_is_released(play: Play) 
     play(scene, 2)
 
 
-@everywhere(nightly=("docker", "ssh"))
+@everywhere(nightly=("stdio", "tcp", "docker", "ssh"))
 def test_a_node_that_restarts_behind_a_cut_hears_nothing_before_it_heals(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -151,7 +151,7 @@ def test_a_node_that_restarts_behind_a_cut_hears_nothing_before_it_heals(play: P
     play(scene, 3)
 
 
-@everywhere(nightly=("docker", "ssh"))
+@everywhere(nightly=("stdio", "tcp", "docker", "ssh"))
 def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -172,7 +172,7 @@ def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> N
     play(scene, 2)
 
 
-@everywhere(nightly=("tcp",))
+@everywhere(nightly=("tcp", "docker", "ssh"))
 def test_kills_pauses_power_losses_and_clocks_are_seen_and_what_was_acknowledged_stays(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -259,7 +259,7 @@ def test_a_bad_disk_and_a_share_of_a_processor_are_seen_and_undone(play: Play) -
     play(scene, 1)
 
 
-@everywhere(nightly=("tcp", "docker", "ssh"))
+@everywhere(nightly=("stdio", "tcp", "docker", "ssh"))
 def test_a_disk_that_is_lost_comes_back_empty_for_good(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)

@@ -41,6 +41,7 @@ def fault(family: str) -> Fault:
     return Fault(start_ms=0, stop_ms=1, family=family, shape="explicit", target=("n0",))
 
 
+@pytest.mark.nightly_except("sim")
 def test_the_last_of_two_pauses_lets_it_go_on(play: Callable[[Scene], None]) -> None:
     async def scene(cluster: Any) -> None:
         await cluster.pause("n0")
@@ -56,6 +57,7 @@ def test_the_last_of_two_pauses_lets_it_go_on(play: Callable[[Scene], None]) -> 
     play(scene)
 
 
+@pytest.mark.nightly_except("sim")
 def test_death_ends_every_pause(play: Callable[[Scene], None]) -> None:
     async def scene(cluster: Any) -> None:
         await cluster.pause("n0")
@@ -71,6 +73,7 @@ def test_death_ends_every_pause(play: Callable[[Scene], None]) -> None:
     play(scene)
 
 
+@pytest.mark.nightly_except("sim")
 def test_a_dead_node_is_not_paused_nor_is_its_successor(play: Callable[[Scene], None]) -> None:
     async def scene(cluster: Any) -> None:
         await cluster.kill("n0")
@@ -82,6 +85,7 @@ def test_a_dead_node_is_not_paused_nor_is_its_successor(play: Callable[[Scene], 
     play(scene)
 
 
+@pytest.mark.nightly_except("sim-older", "sim-newer", "process-older")
 @pytest.mark.parametrize("first", ["older", "newer"])
 def test_faults_that_overlap_are_left_in_any_order(play: Callable[[Scene], None], first: str) -> None:
     async def scene(cluster: Any) -> None:

@@ -34,6 +34,7 @@ def anomalies(directory, seed=0):
     return {anomaly.type for result in results for anomaly in result.anomalies}
 
 
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("seed", range(2))
 def test_a_backlog_that_keeps_shrinking_is_no_data_loss(tmp_path, seed):
     assert anomalies(tmp_path, seed) == set()

@@ -87,7 +87,8 @@ def end(running: subprocess.Popen[str], number: signal.Signals) -> None:
         assert running.returncode == -number
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_a_run_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     flags = ["--env", "process", "--nodes", "3", "--time-limit", "600", "--nemesis", "pause", "--name", "x"]
     running = start(tmp_path, "test", *flags, "--seed", "1")

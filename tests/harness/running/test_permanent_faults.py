@@ -76,6 +76,7 @@ def test_a_quorum_that_cannot_be_planned_is_rejected(fields: dict[str, Any]) -> 
         make_plan(RunSpec(heal="quorum", **fields))
 
 
+@pytest.mark.nightly_except("from 500 ms kill:leader leader", "from 500 ms partition:one-way leader")
 @pytest.mark.parametrize(
     "fault",
     [

@@ -168,6 +168,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.nightly
 def test_a_live_run_ends_early_too(tmp_path: Path) -> None:
     script = tmp_path / "liar.py"
     script.write_text(LIAR, encoding="utf-8")

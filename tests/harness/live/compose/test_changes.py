@@ -70,6 +70,7 @@ def composed(old: str, new: str) -> dict[str, str]:
     return {"app/compose.yaml": COMPOSE.replace(old, new)}
 
 
+@pytest.mark.nightly_except("edits0-changes0", "edits1-changes1")
 @pytest.mark.parametrize(
     ("edits", "changes"),
     [

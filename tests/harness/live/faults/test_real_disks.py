@@ -66,6 +66,7 @@ def test_the_model_agrees_with_a_real_file_system(tmp_path, kind):
     assert differences == DELIBERATE | DIFFERENCES[kind]
 
 
+@pytest.mark.nightly_except("True")
 @pytest.mark.needs("fuse", "seccomp")
 @pytest.mark.parametrize("has_points", [False, True])
 def test_calls_that_write_or_bypass_the_cache_reach_the_model(tmp_path, has_points):

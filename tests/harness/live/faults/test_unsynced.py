@@ -327,5 +327,5 @@ class Oracle(RuleBasedStateMachine):
         assert folders == {path for path, inode in self.tree.items() if inode is None}
 
 
-Oracle.TestCase.settings = settings(max_examples=sized(40, 150), stateful_step_count=30, deadline=None)
+Oracle.TestCase.settings = settings(max_examples=sized(15, 150), stateful_step_count=30, deadline=None)
 TestOracle = Oracle.TestCase

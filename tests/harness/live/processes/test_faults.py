@@ -96,6 +96,7 @@ def test_rules_lose_double_delay_and_reorder(tmp_path: Path) -> None:
     live(main, tmp_path / "run", bin=script(tmp_path, GOSSIP))
 
 
+@pytest.mark.nightly
 def test_pause_is_seen_in_proc_and_messages_wait(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
@@ -196,6 +197,7 @@ def test_a_node_that_dies_by_itself_is_in_the_trace_with_its_reason(tmp_path: Pa
     ]
 
 
+@pytest.mark.nightly
 def test_latency_is_added_to_links_between_nodes_only(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)

@@ -58,6 +58,7 @@ def test_a_node_that_prints_garbage(tmp_path: Path) -> None:
     assert mentions(line, "JSON", "stdout", "stderr")
 
 
+@pytest.mark.nightly
 def test_a_node_that_does_not_know_its_name_yet(tmp_path: Path) -> None:
     path = script(
         tmp_path, """print('{"src": null, "dest": "n0", "body": {}}', flush=True)\ninput()\ninput()"""
@@ -72,6 +73,7 @@ def test_a_node_that_never_answers_init(tmp_path: Path) -> None:
     assert mentions(line, "init", "0.3 s")
 
 
+@pytest.mark.nightly
 def test_a_node_that_refuses_init(tmp_path: Path) -> None:
     path = script(tmp_path, ECHO.replace('kind + "_ok"', '"error", "text": "not today"'))
     assert refused(tmp_path, bin=path).endswith("rejected init: not today")

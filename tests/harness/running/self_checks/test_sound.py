@@ -11,9 +11,10 @@ import pytest
 from checkers.history import Op
 from tests.harness.running.fake import FLAWED_KEY, clients, install
 from tests.harness.running.plants import Patch, ops, run, whys
+from tests.sample_size import sized
 
 
-@pytest.mark.splitbrain(seeds=8)
+@pytest.mark.splitbrain(seeds=sized(2, 8))
 def test_a_sound_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch, seed: int) -> None:
     oracle = install(monkeypatch)
     outcome = run(tmp_path, seed=seed)
@@ -25,7 +26,7 @@ def test_a_sound_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch
     assert kinds == {"invoke", "ok", "fail", "info"}
 
 
-@pytest.mark.splitbrain(seeds=4)
+@pytest.mark.splitbrain(seeds=sized(2, 4))
 def test_a_flawed_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch, seed: int) -> None:
     oracle = install(monkeypatch, "lies")
     outcome = run(tmp_path, seed=seed)
