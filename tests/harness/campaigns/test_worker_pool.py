@@ -31,6 +31,7 @@ def test_a_process_serves_until_it_dies(processes: Processes) -> None:
     assert processes.call(_pid, None) != first
 
 
+@pytest.mark.nightly
 def test_a_process_that_retires_as_it_is_called_is_replaced(processes: Processes) -> None:
     first = processes.call(_pid, None)
     processes._idle[0]._pipe.send((os._exit, 0))

@@ -83,6 +83,7 @@ def test_only_measured_costs_are_compared(call) -> None:
     assert by_name.keys().isdisjoint(("messages", "syncs"))
 
 
+@pytest.mark.nightly
 def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
     random = np.random.default_rng(9)
     for n in range(20):

@@ -35,7 +35,7 @@ def test_the_chance_of_pairs_is_exact() -> None:
 
 def test_a_harmless_change_passes() -> None:
     random = np.random.default_rng(2)
-    outcomes = {decide(random, 1.05, 0.12, level(100)).outcome for _ in range(sized(60, 3000))}
+    outcomes = {decide(random, 1.05, 0.12, level(100)).outcome for _ in range(sized(20, 3000))}
     assert outcomes == {"same"}
 
 

@@ -34,6 +34,7 @@ def test_five_failures_among_a_thousand_runs_are_a_chance_of_one_in_32() -> None
     assert sample.chance() == pytest.approx(1 / 32, abs=0.008)
 
 
+@pytest.mark.nightly
 def test_the_interval_holds_the_difference_nineteen_times_in_twenty() -> None:
     random = np.random.default_rng(1)
     held = 0

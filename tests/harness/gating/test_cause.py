@@ -169,7 +169,7 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
     assert mentions(" ".join(cause.lines()), "Node.recover", "store.py", "n0")
 
 
-@pytest.mark.nightly_except("beside-a-moved-statement", "constant")
+@pytest.mark.nightly_except("beside-a-moved-statement")
 @pytest.mark.parametrize(
     ("change", "names"),
     [

@@ -104,6 +104,7 @@ KINDS = dedent("""\
     """)
 
 
+@pytest.mark.nightly_except("2-2-missed2")
 @pytest.mark.parametrize(
     ("n", "result", "missed"),
     [

@@ -118,6 +118,7 @@ def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
     assert "weak" in project.result("summary.md").splitlines()[0]
 
 
+@pytest.mark.nightly_except("submodule")
 @pytest.mark.parametrize("how", ["editable", "submodule"])
 def test_the_base_has_its_own_copy_of_the_repositorys_other_modules(project, monkeypatch, how):
     library = project.root / "library" / f"naming_{how}"
@@ -199,6 +200,7 @@ def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path
     refused(project.gate(base="HEAD~1"), "shallow")
 
 
+@pytest.mark.nightly_except("parts/inner.py", "conf/limits.json")
 @pytest.mark.parametrize("name", ["beside.py", "parts/inner.py", "conf/limits.json", "named.py"])
 def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
     for file in (

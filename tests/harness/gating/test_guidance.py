@@ -147,6 +147,7 @@ def test_a_similar_run_has_what_all_leads_share():
     assert most_similar(candidates, Feature([run("lease", n) for n in (1, 2, 3)])) is candidates[1]
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("git")
 def test_a_hunt_follows_a_state_that_differs_without_any_effect(tmp_path):
     before = CORRECT.replace("        self.id,", "        self.replayed = 0\n        self.id,")

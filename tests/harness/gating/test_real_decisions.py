@@ -312,6 +312,7 @@ def compared(metric, factors, most=math.inf, **tolerances):
     return costs.answer(inquiry(0), bench_of(script, most=most), tolerances)
 
 
+@pytest.mark.nightly_except("latency_p50-factors2-invalid", "latency_p50-factors3-valid")
 @pytest.mark.parametrize(
     ("metric", "factors", "verdict"),
     [

@@ -50,6 +50,7 @@ def end(scheduler, run, directory):
     scheduler.run_ended(job, replace(blank(job), verdict="valid", elapsed_s=run.spec.time_limit + 25))
 
 
+@pytest.mark.nightly_except("chain")
 def test_the_first_pass_has_every_type_and_a_long_outage_of_each_dependency_within_ten_minutes(space):
     scheduler = scheduler_of(space, 600)
     runs = [service_run(space, names, 1).spec for names in grouped(space, space.turns[: space.first_pass])]
@@ -64,6 +65,7 @@ def test_the_first_pass_has_every_type_and_a_long_outage_of_each_dependency_with
     assert sum(map(scheduler.expected_s, runs)) < 600, "even on one cluster"
 
 
+@pytest.mark.nightly_except("queue")
 def test_faults_share_runs_but_do_not_overlap(space):
     runs = grouped(space, space.turns)
     assert sorted(name for names in runs for name in names) == sorted(space.turns)
@@ -115,6 +117,7 @@ def test_a_named_type_stands_for_its_usual_faults(unaimed):
     assert set(turns) == {"kill:api", "kill:worker", "kill:db", "kill:db:35s", "pause:api"}
 
 
+@pytest.mark.nightly_except("chain")
 def test_an_unfinished_first_pass_says_how_long_it_needs(space, tmp_path):
     scheduler = scheduler_of(space, 100)
     end(scheduler, scheduler.first, tmp_path)

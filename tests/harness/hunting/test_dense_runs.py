@@ -54,6 +54,7 @@ def test_tendermint_clients_on_a_slow_network_wait_for_the_heights_before_their_
     assert slow >= 3
 
 
+@pytest.mark.nightly_except("1-raft", "4-bft")
 @pytest.mark.parametrize("system", sorted(SYSTEMS))
 @pytest.mark.parametrize("nodes", [1, 4])
 def test_dense_runs_are_valid_specifications(system, nodes):
@@ -84,6 +85,7 @@ def test_requests_follow_the_fault_at_its_node(shape, fault):
     assert {(strike["time_ns"], strike["node"]) for strike in strikes} <= invoked
 
 
+@pytest.mark.nightly_except("crash-on-send-given2")
 @pytest.mark.parametrize(
     ("shape", "given"),
     [

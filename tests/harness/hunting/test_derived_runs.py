@@ -61,6 +61,7 @@ def test_the_frontier_is_bounded():
     assert len(table.entries) == SITUATIONS_MAX
 
 
+@pytest.mark.nightly
 def test_a_series_does_not_depend_on_how_it_is_divided_into_batches():
     whole = batch(SPACE, range(16))
     sent = pickle.loads(pickle.dumps(batch(SPACE, range(7)).frontier))
@@ -86,6 +87,7 @@ def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_tha
     assert all(struck)
 
 
+@pytest.mark.nightly
 def test_some_derived_runs_crash_a_healthy_majority_during_stalled_syncs():
     frontier, draws = batch(SPACE, range(5)).frontier, Streams(1).stream("test")
     runs = [derived_run(SPACE, frontier.choose(draws), draws) for _ in range(1500)]

@@ -49,6 +49,7 @@ def test_tendermint_clients_wait_for_several_rounds() -> None:
         assert run.op_timeout >= 2.9 * run.recovery_s, run.seed
 
 
+@pytest.mark.nightly
 def test_tendermint_clients_on_a_slow_network_wait_until_the_timeouts_have_grown() -> None:
     space = search_space(RunSpec(system="bft"))
     slow = 0

@@ -120,6 +120,7 @@ def test_time_outs_on_real_machines_outlast_their_disks() -> None:
     assert len(elections) > 5
 
 
+@pytest.mark.nightly_except("1")
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_of_a_stated_size_only_what_fits_it_is_drawn(nodes: int) -> None:
     space = search_space(RunSpec(nodes=nodes))

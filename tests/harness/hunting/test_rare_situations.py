@@ -26,6 +26,7 @@ def generated(generate, space, wanted):
     return (spec for seed in range(1, 500) if wanted(spec := generate(space, seed)))
 
 
+@pytest.mark.nightly_except("leave")
 @pytest.mark.parametrize("shape", ["leave", "expelled"])
 def test_nodes_of_the_hybrid_leave(shape):
     def wanted(spec):
@@ -38,7 +39,8 @@ def test_nodes_of_the_hybrid_leave(shape):
     )
 
 
-@pytest.mark.parametrize("generate", [short_run, pytest.param(drawn, marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("generate", [short_run, drawn])
 def test_voters_of_the_hybrid_die_in_turn_and_are_replaced(generate):
     def replaced_for_good(spec):
         events = executed(spec)

@@ -175,6 +175,7 @@ def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pyt
     assert [folder.name[-2:] for folder in Path("store/hunt-db/latest/runs").iterdir()] == ["-2"]
 
 
+@pytest.mark.nightly_except("flags0")
 @pytest.mark.parametrize("flags", [(), ("--clusters", "1")])
 def test_a_fault_type_under_which_nothing_starts_is_dropped_after_two_tries(
     call: Call, monkeypatch: pytest.MonkeyPatch, flags: tuple[str, ...]

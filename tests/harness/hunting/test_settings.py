@@ -30,6 +30,7 @@ def space_of(system):
     return search_space(RunSpec(system=system))
 
 
+@pytest.mark.nightly_except("raft", "bft")
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft", "hybrid", "fleet-bft"])
 def test_short_runs_vary_every_setting(system):
     space, runs = space_of(system), Counter()

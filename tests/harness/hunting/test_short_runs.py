@@ -51,6 +51,7 @@ def test_the_reference_systems_pass_and_leave_no_files(system, runs, tmp_path, m
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.nightly_except("1")
 @pytest.mark.parametrize("seed", range(4))
 def test_a_run_in_memory_is_the_run_with_files(seed, tmp_path):
     spec = short_run(search_space(RunSpec()), seed)

@@ -38,6 +38,7 @@ def failures(spec):
     return " ".join(map(str, signs(recorded(spec).results())))
 
 
+@pytest.mark.nightly_except("register", "or-sets")
 @pytest.mark.parametrize("workload", READS)
 def test_the_history_has_the_workloads_own_data(workload):
     def seen(seed):
@@ -48,6 +49,7 @@ def test_the_history_has_the_workloads_own_data(workload):
     assert len({seen(seed) for seed in range(sized(3, 60))}) == 1
 
 
+@pytest.mark.nightly_except("register")
 @pytest.mark.parametrize("workload", ["register", "g-set", "list-append", "kafka"])
 def test_the_history_shows_a_damaged_value(monkeypatch, workload):
     def rounded(data):
@@ -107,7 +109,8 @@ def test_a_burst_at_one_node_reaches_the_state_of_all():
     assert members["n3"].core.ledger.machine.read({"type": "read", "key": "burst-69"})["value"] == 69
 
 
-@pytest.mark.parametrize("system", ["raft", "gossip", pytest.param("bft", marks=pytest.mark.nightly)])
+@pytest.mark.nightly_except("overload-raft", "many-items-raft", "mixed-sizes-gossip")
+@pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
 @pytest.mark.parametrize("recipe", LOADED, ids=lambda recipe: recipe.name)
 def test_the_protocols_serve_under_load(system, recipe):
     space = search_space(RunSpec(system=system))

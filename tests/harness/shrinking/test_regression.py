@@ -24,6 +24,7 @@ REJECTING = PROTOCOL.replace(
 )
 
 
+@pytest.mark.nightly_except("2-up", "2-down")
 @pytest.mark.parametrize(("protocol", "works"), [(PROTOCOL, True), (REJECTING, False)], ids=["up", "down"])
 @pytest.mark.parametrize("repeats", [1, 2])
 def test_a_regression_test_requires_a_working_system(tmp_path, protocol, works, repeats):

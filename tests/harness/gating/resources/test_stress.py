@@ -82,6 +82,7 @@ def stress(tmp_path, monkeypatch):
     return run
 
 
+@pytest.mark.nightly_except("unbounded-list", "bounded-list")
 @pytest.mark.parametrize(
     ("statement", "scenario", "key", "is_found"),
     [
@@ -94,6 +95,17 @@ def stress(tmp_path, monkeypatch):
         (f"{EXPIRE}; self.lost = [*self.lost[-1000:], number]", LOSSY, "memory_growth", False),
         (f"{EXPIRE}; out.append(SetTimer(str(number), 10**15, 10**15))", LOSSY, "memory_growth", True),
         (f"{EXPIRE}; out.append(SetTimer('later', 10**15, 10**15))", LOSSY, "memory_growth", False),
+    ],
+    ids=[
+        "scan",
+        "no-scan",
+        "many-copies",
+        "one-copy",
+        "no-expiry",
+        "unbounded-list",
+        "bounded-list",
+        "many-timers",
+        "one-timer",
     ],
 )
 def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
