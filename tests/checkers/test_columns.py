@@ -28,7 +28,7 @@ def test_ops_come_back_as_they_were(ops: list[Op]) -> None:
     assert columnar(history) is history
 
 
-@settings(max_examples=sized(30, 100))
+@settings(max_examples=sized(12, 100))
 @given(st.lists(OPS, max_size=8))
 def test_a_file_gives_them_back_and_is_the_same_each_time(ops: list[Op]) -> None:
     with tempfile.TemporaryDirectory() as folder:

@@ -57,7 +57,7 @@ def test_online_says_what_the_batch_says_on_every_prefix(
 ) -> None:
     verdicts: set[str] = set()
     for seed in range(40):
-        if seed >= sized(4, 40) and verdicts >= {"valid", "invalid"}:
+        if seed >= sized(2, 40) and verdicts >= {"valid", "invalid"}:
             break
         ops = scramble(kind, seed, 36, wrong=seed % 4 * 4)
         online = registry.online(name, options)
@@ -75,7 +75,7 @@ def test_online_says_what_the_batch_says_on_every_prefix(
 
 @pytest.mark.parametrize(("name", "kind", "options"), CASES, ids=lambda x: x if isinstance(x, str) else "")
 def test_columnar_histories_are_judged_alike(name: str, kind: str, options: dict[str, Any]) -> None:
-    for seed in range(sized(4, 10)):
+    for seed in range(sized(2, 10)):
         ops = scramble(kind, seed, 60)
         columns = History.from_ops(ops)
         assert said(batch(name, columns, options)) == said(batch(name, ops, options))
@@ -146,6 +146,7 @@ LATE: list[tuple[str, str, dict[str, Any], str, Any]] = [
 ]
 
 
+@pytest.mark.nightly_except("total-queue-enqueue--dequeue-")
 @pytest.mark.parametrize(
     ("name", "kind", "options", "f", "wrong"), LATE, ids=lambda x: x if isinstance(x, str) else ""
 )

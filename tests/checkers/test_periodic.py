@@ -55,6 +55,7 @@ def judge(name: str, options: dict[str, Any], **more: Any) -> Any:
     return registry.online(name, options, **more)
 
 
+@pytest.mark.nightly_except("linearizability--0", "list-append--0")
 @cases
 def test_a_violation_is_told_before_the_run_has_grown_by_half(
     name: str, options: dict[str, Any], make: Any
@@ -78,6 +79,7 @@ def test_a_violation_is_told_before_the_run_has_grown_by_half(
     assert sized(1, 3) <= told < 20
 
 
+@pytest.mark.nightly_except("linearizability--0", "list-append--0")
 @cases
 def test_the_verdict_is_that_of_the_batch_at_any_time(name: str, options: dict[str, Any], make: Any) -> None:
     verdicts = set()
@@ -97,7 +99,7 @@ def test_the_verdict_is_that_of_the_batch_at_any_time(name: str, options: dict[s
 
 @cases
 def test_columns_that_come_first_are_judged_alike(name: str, options: dict[str, Any], make: Any) -> None:
-    for seed in range(8):
+    for seed in range(sized(2, 8)):
         ops = make(seed)
         online = judge(name, options)
         half = len(ops) // 2

@@ -9,8 +9,9 @@ import pytest
 
 import checkers
 from tests.checkers.histories import History, types
+from tests.sample_size import sized
 
-SEEDS = range(60)
+SEEDS = range(sized(20, 60))
 
 
 def transactions(random: Random, write: str, initial: Any) -> History:

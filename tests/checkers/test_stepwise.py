@@ -78,7 +78,7 @@ def record(steps: list[Op | TraceEvent]) -> Record:
 
 
 @pytest.mark.parametrize("name", STEPWISE)
-@settings(max_examples=sized(15, 40), deadline=None)
+@settings(max_examples=sized(8, 40), deadline=None)
 @given(drawn=steps)
 def test_every_prefix_gets_the_verdict_of_the_whole_record(name: str, drawn: list[Any]) -> None:
     made = mixed(drawn)
@@ -115,7 +115,7 @@ raft_events = st.one_of(
 
 
 @pytest.mark.parametrize("name", STEPWISE)
-@settings(max_examples=sized(15, 150), deadline=None)
+@settings(max_examples=sized(8, 150), deadline=None)
 @given(
     drawn=st.lists(st.one_of(events, raft_events), min_size=1, max_size=12),
     at=st.integers(0, 11),
@@ -176,7 +176,7 @@ deeds = st.lists(
 @pytest.mark.parametrize(
     ("name", "options"), [("convergence", {"max_convergence_s": 0.5}), ("crdt", {"crdt": "or-set"})]
 )
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=sized(20, 60), deadline=None)
 @given(drawn=deeds)
 def test_every_prefix_of_sets_gets_the_verdict_of_the_whole(
     name: str, options: dict[str, Any], drawn: list[Any]

@@ -227,7 +227,7 @@ MENU = st.deferred(
 
 # Hypothesis discards compositions that grow too large, and may draw many of them first
 @settings(
-    max_examples=sized(30, 100), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
+    max_examples=sized(12, 100), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
 )
 @given(MENU, st.integers(0, 9), st.integers(1, 4), st.booleans())
 def test_any_composition_keeps_the_rules(gen: g.Gen, seed: int, threads: int, ask_again: bool) -> None:

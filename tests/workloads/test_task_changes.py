@@ -44,6 +44,7 @@ def releasing(body: Any) -> Any:
     )
 
 
+@pytest.mark.nightly_except("10")
 @pytest.mark.parametrize("unanswered", [0, 10])
 def test_a_correct_board_is_valid(unanswered: int) -> None:
     history, result = judged(Served(), unanswered=unanswered, options=OPTIONS)

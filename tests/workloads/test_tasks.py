@@ -17,6 +17,7 @@ from tests.workloads.task_runs import REQUESTS, judged
 from workloads.tasks import WORKLOAD, _checked_fields, _nothing_left
 
 
+@pytest.mark.nightly_except("0", "30")
 @pytest.mark.parametrize("unanswered", [0, 10, 30])
 def test_a_sound_board_finishes_every_task_once(unanswered: int) -> None:
     for seed in range(sized(1, 3)):
@@ -88,6 +89,7 @@ def test_no_name_is_no_task() -> None:
     assert (done.type, done.value) == ("ok", None)
 
 
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("list_percent", [0, 15])
 def test_the_final_phase_outlasts_long_leases_of_dead_workers(list_percent: int) -> None:
     _, result = judged(Board(), options={"lease_ms": 30_000, "list_percent": list_percent})

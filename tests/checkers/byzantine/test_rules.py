@@ -66,6 +66,7 @@ def walks(cluster: Cluster, rounds: int, count: int, seed: int) -> Iterator[Worl
         yield from everything(cluster, rounds, lambda options: [rng.choice(options[1:] or options)])
 
 
+@pytest.mark.nightly_except("4-2-5-300")
 @pytest.mark.parametrize(
     ("n", "lying", "rounds", "count"),
     [(4, 2, 5, 300), (7, 4, 3, 200), pytest.param(7, 3, 4, 5000, marks=pytest.mark.nightly)],

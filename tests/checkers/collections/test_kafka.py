@@ -85,6 +85,7 @@ def again(ops: list[Op]) -> Counter[str]:
     return found
 
 
+@pytest.mark.nightly
 def test_every_anomaly_is_counted_as_by_hand() -> None:
     total: Counter[str] = Counter()
     verdicts = Counter()

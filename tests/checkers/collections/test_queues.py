@@ -34,6 +34,7 @@ def by_hand(ops: list[Op]) -> tuple[Counter[str], int]:
     return found, sum((acknowledged - taken).values())
 
 
+@pytest.mark.nightly_except("10")
 @pytest.mark.parametrize("wrong", [0, 10])
 def test_queues_are_counted_as_by_hand(wrong: int) -> None:
     verdicts = Counter()

@@ -98,6 +98,7 @@ def test_sessions_against_every_order_of_the_versions() -> None:
     shares(verdicts)
 
 
+@pytest.mark.nightly_except("monotonic-writes+writes-follow-reads", "read-your-writes+monotonic-reads")
 @pytest.mark.parametrize(
     "demanded", [some for n in (1, 2, 3) for some in combinations(GUARANTEES, n)], ids="+".join
 )
@@ -208,6 +209,7 @@ def causally(ops: list[Op], level: str) -> bool:
     return all(any(explains(order, *read) for order in orders) for read in reads)
 
 
+@pytest.mark.nightly_except("cc-append", "ccv-write")
 @pytest.mark.parametrize("write", ["write", "append"])
 @pytest.mark.parametrize("level", ["cc", "ccv"])
 def test_causal_against_the_definition(level: str, write: str) -> None:
@@ -363,7 +365,7 @@ def test_causal_reverse_against_all_pairs_of_writes() -> None:
 
 @pytest.mark.parametrize("make", [Order, uncompiled("ordering").Order])
 def test_an_order_accepts_exactly_the_edges_that_close_no_cycle(make: type[Order]) -> None:
-    for seed in range(sized(60, 300)):
+    for seed in range(sized(10, 300)):
         draw = Draw(seed)
         order = make()
         taken: dict[tuple[int, int], int] = {}

@@ -157,6 +157,7 @@ def test_lowered_thresholds(name, monkeypatch):
     assert [checked(name, replace(one, history=columnar(one.history))) for one in records] == expected
 
 
+@pytest.mark.nightly_except("rw-register", "linearizability/set")
 @every_subject
 @seed(sized(1, None))
 @settings(max_examples=sized(2, 25), database=None, phases=[Phase.generate])  # a smaller seed is no simpler

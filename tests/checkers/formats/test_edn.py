@@ -247,7 +247,7 @@ def histories(draw: st.DrawFn) -> list[Op]:
 @pytest.mark.nightly_except("as installed-edn", "uncompiled-elle-json")
 @given(ops=histories())
 @settings(
-    max_examples=sized(25, 150), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
+    max_examples=sized(12, 150), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
 )
 @pytest.mark.parametrize("form", ["edn", "elle-json"])
 def test_what_is_written_is_read(form: str, ops: list[Op], tmp_path: Path) -> None:
@@ -284,6 +284,7 @@ def test_what_is_nested_without_end_is_refused_with_its_place(prefix: str, tmp_p
         formats.read(path)
 
 
+@pytest.mark.nightly_except("as installed")
 def test_a_text_of_many_escapes_takes_no_more_room_than_other_texts() -> None:
     text = '"' + "\\u0041" * 100_000 + '"'
     tracemalloc.start()

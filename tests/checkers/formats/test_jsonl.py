@@ -44,7 +44,7 @@ def read(path: Path, data: bytes) -> list[Op]:
 
 @given(ops=st.lists(OPS, max_size=6))
 @settings(
-    max_examples=sized(25, 60), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
+    max_examples=sized(12, 60), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
 )
 def test_what_is_written_is_read(ops: list[Op], tmp_path: Path) -> None:
     text = [lines.encode(op) for op in ops]
@@ -151,6 +151,7 @@ def is_eased(line: bytes) -> bool:
     return None in (form.get("index", 0), form.get("time", 0)) or repr(form) != repr(eased({**form}))
 
 
+@pytest.mark.nightly_except("as installed")
 def test_takes_the_lines_that_msgspec_takes_and_no_others(tmp_path: Path) -> None:
     stream, mutator = Streams(1).stream("lines"), Mutator(2)
     taken = refused = 0
@@ -190,6 +191,7 @@ def test_lines_longer_than_a_piece(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert read(tmp_path / "h", b"".join(lines.encode(op) for op in ops)) == ops
 
 
+@pytest.mark.nightly_except("as installed")
 def test_more_strings_than_the_table_began_with(tmp_path: Path) -> None:
     ops = [Op(i, i, 0, "ok", "write", f"k{i}", f"v{i * 17}") for i in range(9000)]
     history = jsonl.read(written(tmp_path / "h", ops))

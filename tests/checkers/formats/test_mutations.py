@@ -40,6 +40,7 @@ def judged(path: Path, history: History) -> str:
     return merge([registry.create(name).check(Record(history, options=options)) for name in names])
 
 
+@pytest.mark.nightly_except("jsonl", "columns", "edn")
 @pytest.mark.parametrize("form", formats.NAMES)
 def test_a_damaged_file_is_refused_with_its_place_or_judged(form: str, tmp_path: Path) -> None:
     mutator = Mutator(len(form))

@@ -49,6 +49,7 @@ def left(oracle, steps, kept, position):
     return some
 
 
+@pytest.mark.nightly_except("append-kv-append", "set, read whole-set")
 @pytest.mark.parametrize(
     ("name", "engine"),
     [

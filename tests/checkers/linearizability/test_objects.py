@@ -17,6 +17,7 @@ from checkers.linearizability.objects import CRASHED, NONE, Objects, grouped
 from checkers.models import ANY, KEEP, MODELS, Model, ModelError, effect, freeze
 from harness.planning.random_streams import Streams
 from tests.kernels import uncompiled
+from tests.sample_size import sized
 
 KEYS = [None, "x", 3, [1, "x"], [1, "x"], True]
 VALUES: dict[str, list[Any]] = {
@@ -91,7 +92,7 @@ def rows(objects: Objects) -> list[list[tuple[int, int, int, str]]]:
 @pytest.mark.parametrize("values", VALUES)
 def test_operations_and_effects_are_those_of_the_slow_way(name, keys, values):
     model = MODELS[name]
-    for seed in range(30):
+    for seed in range(sized(10, 30)):
         ops = history(seed, VALUES[values], keys)
         objects, tally = grouped(columnar(ops), model)
         assert rows(objects) == slowly(ops, model)

@@ -124,6 +124,7 @@ def small(kinds, size, crashes=None):
                 ]
 
 
+@pytest.mark.nightly
 def test_agrees_with_brute_force_on_every_history_of_up_to_three_operations_and_names_the_first_impossible():
     histories = [steps for size in (1, 2, 3) for steps in small(KINDS, size)]
     found, _ = Batch(histories).decide()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import combinations, permutations
 
 import numpy as np
+import pytest
 
 from checkers.collections.sets import SetFull
 from checkers.history import Op
@@ -84,6 +85,7 @@ def test_what_is_found_of_removed_elements_has_no_order() -> None:
     assert sum(ordered for _, ordered in found) > 100
 
 
+@pytest.mark.nightly
 def test_of_elements_that_are_never_removed_all_is_found() -> None:
     found = set(tried("add", "add"))
     assert found <= {("valid", True), ("unknown", True), ("invalid", False)}

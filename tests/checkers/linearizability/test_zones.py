@@ -72,6 +72,7 @@ KINDS = [
 ]
 
 
+@pytest.mark.nightly
 def test_agrees_with_brute_force_on_every_history_of_up_to_three_operations():
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}
     for n in (1, 2, 3):
@@ -98,6 +99,7 @@ FOUR = [
 ]
 
 
+@pytest.mark.nightly
 def test_agrees_with_brute_force_on_every_history_of_four_operations_on_two_values():
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}
     for number, (chosen, span) in enumerate(product(product(FOUR, repeat=4), list(intervals(4)))):
@@ -176,6 +178,7 @@ def test_agrees_with_brute_force_on_sampled_histories_up_to_the_first_impossible
     assert crashed > 400
 
 
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("seed", range(3))
 def test_agrees_with_the_search_on_long_histories_and_names_what_matters(seed):
     random = Random(seed)

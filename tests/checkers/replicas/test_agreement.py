@@ -55,7 +55,7 @@ def forms(decisions: list[tuple[int, int, int]]) -> set[str]:
     return wrong
 
 
-@settings(max_examples=sized(200, 600), deadline=None)
+@settings(max_examples=sized(60, 600), deadline=None)
 @given(
     st.lists(st.tuples(st.integers(0, 2), st.integers(1, 3), st.integers(0, 2)), max_size=7), st.booleans()
 )
@@ -86,7 +86,7 @@ def crossed(deliveries: list[tuple[int, int]]) -> bool:
     )
 
 
-@settings(max_examples=sized(200, 600), deadline=None)
+@settings(max_examples=sized(60, 600), deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 3)), max_size=8, unique=True))
 def test_deliveries_against_brute_force(deliveries: list[tuple[int, int]]) -> None:
     result = judge(Agreement(), *(deliver(f"n{n}", v) for n, v in deliveries), nodes=NODES[:2])

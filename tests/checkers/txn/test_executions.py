@@ -103,6 +103,7 @@ def has_version_order(ops, model):
     return False
 
 
+@pytest.mark.nightly_except("snapshot-isolation", "strict-serializable")
 @pytest.mark.parametrize("model", MODELS)
 def test_verdicts_agree_with_all_version_orders(model):
     verdicts = Counter()

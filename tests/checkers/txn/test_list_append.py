@@ -147,6 +147,7 @@ def test_rejects_and_accepts(name: str) -> None:
     assert judge(good).verdict == "valid"
 
 
+@pytest.mark.nightly_except("G2-item", "G-single-process", "G0-realtime")
 @pytest.mark.parametrize("name", CASES)
 def test_only_models_that_forbid_it_report_it(name: str) -> None:
     kind = name.partition(",")[0]
@@ -351,7 +352,7 @@ def tiny(draw: Any) -> History:
     return h
 
 
-@settings(max_examples=sized(100, 400), deadline=None, derandomize=True)
+@settings(max_examples=sized(40, 400), deadline=None, derandomize=True)
 @given(tiny())
 def test_agrees_with_all_permutations(h: History) -> None:
     for model, strict in (("strict-serializable", True), ("serializable", False)):

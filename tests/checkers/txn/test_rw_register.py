@@ -134,6 +134,7 @@ def test_many_readers_of_the_initial_state() -> None:
     assert types(judge(history(*readers, *writers, "40 T rx_"))) == ["G-single-realtime"]
 
 
+@pytest.mark.nightly
 def test_agrees_with_all_orders() -> None:
     """The history is valid if and only if some order explains it."""
     decided = 0

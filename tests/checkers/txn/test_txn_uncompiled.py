@@ -20,6 +20,7 @@ def plain(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
         yield patch
 
 
+@pytest.mark.nightly_except("strict-serializable-ListAppend-append", "causal-consistency-RwRegister-w")
 @pytest.mark.parametrize(("checker", "write"), [(ListAppend, "append"), (RwRegister, "w")])
 @pytest.mark.parametrize(
     "model", ["strict-serializable", "strong-session-serializable", "read-committed", "causal-consistency"]

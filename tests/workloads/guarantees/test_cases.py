@@ -66,6 +66,7 @@ def test_a_log_must_deliver_its_end() -> None:
     assert mentions(result.anomalies[0].explanation, "agree_s", "allow")
 
 
+@pytest.mark.nightly_except("kafka-poll")
 @pytest.mark.parametrize(("workload", "read"), [("kafka", "poll"), ("long-fork", "txn")])
 def test_a_lagging_replica_gets_time_to_catch_up(workload: str, read: str) -> None:
     trial = run(Cell(ROW[workload], CatchesUpLate, read), 1)
@@ -88,6 +89,7 @@ def test_undelivered_messages_are_mentioned_if_nobody_polled_to_the_end() -> Non
     assert h.judge(Kafka(), allow=["unseen"]).verdict == "valid"
 
 
+@pytest.mark.nightly_except("lock-release", "lease-renew")
 @pytest.mark.parametrize(
     ("workload", "request_type"), [("lock", "release"), ("lease", "renew"), ("tasks", "renew")]
 )
