@@ -128,6 +128,7 @@ def test_raft_survives_generated_runs(tmp_path_factory, faults, operations):
     splitbrain.run(faults=faults, operations=operations, store=store, **RUN).assert_valid(allow_unknown=True)
 
 
+@pytest.mark.nightly_except("limit0")
 @pytest.mark.parametrize("limit", [{"shrink": False}, {"minutes": 1e-6}])
 def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, monkeypatch):
     monkeypatch.setattr("splitbrain._api.MESSAGES_S", 0)

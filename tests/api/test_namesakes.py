@@ -193,6 +193,7 @@ def test_a_hidden_package_gets_one_line_with_a_way_out_that_works(tmp_path, firs
     assert python(tmp_path, "-c", f"{start}from nodes import MINE", path=source).stderr == ""
 
 
+@pytest.mark.nightly_except("nodes")
 @pytest.mark.parametrize("name", PACKAGES)
 def test_a_directory_without_an_init_file_is_searched_too(tmp_path, name):
     write(tmp_path, {f"{name}/mine.py": "MINE = 1"})

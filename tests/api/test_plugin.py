@@ -44,6 +44,7 @@ def commands(out):
     return sorted(re.findall(r"^again: pytest (.*)", out, re.MULTILINE))
 
 
+@pytest.mark.nightly
 def test_workers_share_a_random_seed_and_lf_repeats_what_failed_with_it(project):
     out = pytest_in(project, "-p", "xdist.plugin", "-n2", "--splitbrain-seed=random", "--splitbrain-effort=2")
     assert "3 failed, 2 passed" in out, out
@@ -155,6 +156,7 @@ def test_subtests_keep_their_runs_and_a_method_may_have_seeds_and_hypothesis(tmp
         assert sorted(path.name for path in tmp_path.glob("run-*")) == ["run-failed", "run-unit"]
 
 
+@pytest.mark.nightly_except("10-1000000.0")
 @pytest.mark.parametrize(("seeds", "effort"), [(10**9, 1), (10, 1e6)])
 def test_too_many_seeds_are_refused(tmp_path, seeds, effort):
     (tmp_path / "test_many.py").write_text(

@@ -13,6 +13,7 @@ from tests.docs import pages
 from tests.sample_size import sized
 
 
+@pytest.mark.nightly_except("reports.md")
 @pytest.mark.parametrize("page", ["concepts.md", "reports.md"])
 def test_the_first_command(tmp_path, page, call):
     """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""

@@ -219,7 +219,7 @@ class AnyRequests(RuleBasedStateMachine):
 
 TestAnyRequests = AnyRequests.TestCase
 TestAnyRequests.settings = settings(
-    max_examples=sized(40, 2000),
+    max_examples=sized(15, 2000),
     stateful_step_count=sized(25, 50),
     derandomize=sized(small=True, large=False),
 )

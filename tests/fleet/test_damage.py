@@ -93,6 +93,7 @@ def fail_to_open(monkeypatch, pattern, number=errno.EIO):
         monkeypatch.setattr(name, failing)
 
 
+@pytest.mark.nightly_except("wal", "roster.json")
 @pytest.mark.parametrize("files", ["wal", "roster.json", "*"])
 def test_an_io_error_in_one_directory_does_not_hide_the_other_copies(call, tmp_path, monkeypatch, files):
     monkeypatch.setattr("fleet.peers.serves", lambda *_: False)

@@ -98,6 +98,7 @@ def test_a_failed_task_is_created_again(agents, fleet):
     assert agent.tool("task_complete", name="bad")["success"]
 
 
+@pytest.mark.nightly_except("None", "15")
 @pytest.mark.parametrize("end", [None, signal.SIGTERM, signal.SIGINT])
 def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
     name = f"left {end}"
@@ -118,6 +119,11 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
     assert other.tool("task_complete", name=name)["success"]
 
 
+@pytest.mark.nightly_except(
+    "memory_store-arguments0-memory_store needs 'key'",
+    "memory_store-arguments4-the limit is 8,388,608",
+    "task_complete-arguments8-does not hold",
+)
 @pytest.mark.parametrize(
     ("tool", "arguments", "said"),
     [
@@ -154,6 +160,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
     assert fleet.since(0).revision == before
 
 
+@pytest.mark.nightly_except("line1--32700-not JSON", "[]--32600-expected an object")
 @pytest.mark.parametrize(
     ("line", "code", "said"),
     [

@@ -92,6 +92,7 @@ def test_a_checker_of_the_test_itself_is_not_called_unknown(call):
     refused(call("check", str(RUN), "--checker", "availability"), "evaluates a test run")
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("raft_run")
 def test_an_enormous_time_limit_gives_a_verdict(call):
     for checker, options in READ.items():

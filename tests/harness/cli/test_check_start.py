@@ -34,6 +34,7 @@ def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, u
     assert [name for name in modules if name.startswith(SLOW + unwanted)] == []
 
 
+@pytest.mark.nightly_except("--help")
 @pytest.mark.parametrize("flag", ["--help", "-h"])
 def test_the_help_lists_all_commands_and_imports_none(flag):
     done = subprocess.run([sys.executable, "-c", PROGRAM, flag], capture_output=True, text=True, check=True)

@@ -235,7 +235,7 @@ def gone(pid: int) -> bool:
         return True
 
 
-@pytest.mark.nightly_except("2")
+@pytest.mark.nightly
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="looks for processes in /proc")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_ended_in_the_middle(tmp_path: Path, number: signal.Signals) -> None:

@@ -68,6 +68,7 @@ def test_an_unrelated_word_gets_the_list_and_every_synonym_leads_to_a_fault(call
     assert all(nemeses.get(name) for name in nemeses.SYNONYMS.values())
 
 
+@pytest.mark.nightly
 def test_the_number_of_byzantine_nodes_has_a_flag_that_the_report_repeats(call):
     call(
         "test",

@@ -115,6 +115,7 @@ def test_a_run_has_a_columnar_cache_that_says_the_same(call: Call) -> None:
     assert CACHE not in call("replay", str(folder)).out
 
 
+@pytest.mark.nightly
 def test_the_cache_of_one_seed_is_the_same_file(call: Call) -> None:
     assert (run(call) / CACHE).read_bytes() == (run(call) / CACHE).read_bytes()
 
@@ -151,6 +152,7 @@ def test_a_stale_cache_is_never_believed(call: Call) -> None:
     refused(call("check", str(folder)), "history.jsonl", "no history")
 
 
+@pytest.mark.nightly_except("PK")
 @pytest.mark.parametrize("damage", [b"", b"PK", b"nonsense"])
 def test_a_damaged_cache_says_nothing(call: Call, damage: bytes) -> None:
     folder = run(call)

@@ -149,6 +149,7 @@ def test_a_campaign_names_the_program_that_it_lacks(call: Call) -> None:
     refused(call("run", "redis"), "redis needs redis-server")
 
 
+@pytest.mark.nightly_except("quick", "protocols")
 @pytest.mark.parametrize(
     "path", [pytest.param(path, id=path.stem, marks=NEEDS.get(path.stem, ())) for path in CAMPAIGNS]
 )

@@ -60,6 +60,7 @@ def test_only_invocations_need_the_key_component(
     assert pasted(call, saved(tmp_path, records)) == 0
 
 
+@pytest.mark.nightly_except("arg1,arg2,arg3-rows3-2-0", "arg1,arg2,arg3-rows3-1-1")
 @pytest.mark.parametrize(("last", "code"), [(2, 0), (1, 1)])
 @pytest.mark.parametrize(
     ("header", "rows"),

@@ -51,6 +51,9 @@ KINDS = {
 }
 
 
+@pytest.mark.nightly_except(
+    "18446744073709551557-int-register", "18446744073709551557-str-appends", "7-str-set"
+)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("number", "read"), [(LARGE, int), (LARGE, str), (7, str)])
 def test_a_number_equals_itself_and_its_text_only(call, kind, number, read):

@@ -22,6 +22,7 @@ HISTORY += '{"index":1,"time":1,"process":0,"type":"ok","f":"read","value":"é"}
 TRACE = '{"index":0,"time":0,"node":"n0","kind":"deliver","data":{"value":1},"step":0,"hash":0}\n'
 
 
+@pytest.mark.nightly_except("utf-8-sig", "utf-16-le")
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_every_text_is_read(encoding: str, call: Call) -> None:
     files = {

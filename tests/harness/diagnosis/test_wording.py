@@ -99,6 +99,7 @@ def test_an_exempt_checker_rejects_no_record(tmp_path, checker):
     assert list(rejected(checker, tmp_path)) == []
 
 
+@pytest.mark.nightly_except("linearizability", "set-full")
 @pytest.mark.parametrize("checker", [name for name in registry.BUILT_IN if name not in NEVER_INVALID])
 def test_every_type_of_anomaly_gets_the_same_diagnosis_in_other_words(tmp_path, checker):
     diagnosed = 0
@@ -117,6 +118,7 @@ def as_third_party(case: Case, types: list[AnomalyType]) -> Case:
     return changed(case, lambda a: replace(a, type=f"my-{a.type}"), checker="mine", anomaly_types=stored)
 
 
+@pytest.mark.nightly_except("set-full", "progress")
 @pytest.mark.parametrize("checker", ["set-full", "crdt", "sessions", "progress", "startup", "list-append"])
 def test_a_users_checker_with_the_same_declarations_gets_the_same_diagnosis(tmp_path, checker):
     for case in rejected(checker, tmp_path):
@@ -124,6 +126,7 @@ def test_a_users_checker_with_the_same_declarations_gets_the_same_diagnosis(tmp_
         assert diagnosis(own)[1:] == diagnosis(case)[1:]
 
 
+@pytest.mark.nightly_except("set-full")
 @pytest.mark.parametrize("checker", sized(["set-full", "causal"], sorted(registry.BUILT_IN)))
 def test_a_wrongly_declared_kind_of_evidence_still_gives_a_summary(tmp_path, checker):
     for case in rejected(checker, tmp_path):

@@ -69,6 +69,7 @@ def versions(tmp_path, monkeypatch):
     return write
 
 
+@pytest.mark.nightly_except("body", "closure")
 @pytest.mark.parametrize(
     ("definitions", "field", "before", "after"),
     [

@@ -117,6 +117,7 @@ def test_permanent_faults_stay_within_what_each_group_tolerates(tmp_path):
     assert all(set(fault.target) < SHARDS for fault in permanent)
 
 
+@pytest.mark.nightly_except("changes0-fields0-shard", "changes7-fields7-may_fail")
 @pytest.mark.parametrize(
     ("changes", "fields", "word"),
     [

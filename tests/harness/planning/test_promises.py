@@ -63,6 +63,7 @@ def test_a_hunt_leaves_out_such_workloads():
     assert "register" not in weak
 
 
+@pytest.mark.nightly_except("linearizability-promises0", "progress-promises2")
 @pytest.mark.parametrize(
     ("checker", "promises"),
     [

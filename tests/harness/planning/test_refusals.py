@@ -102,7 +102,7 @@ NODES = {
 }
 
 
-@pytest.mark.nightly_except("test-exits at once", "test-prints garbage", "run-exits at once")
+@pytest.mark.nightly_except("test-exits at once", "test-prints garbage")
 @pytest.mark.parametrize(
     ("how", "name"),
     [*(("test", name) for name in NODES), *(("run", name) for name in sized([*NODES][:2], [*NODES]))],

@@ -103,6 +103,7 @@ def test_python_and_hunts_warn_too(tmp_path: Path, capsys: pytest.CaptureFixture
     assert warned(capsys.readouterr().err) == ["links", "links"]
 
 
+@pytest.mark.nightly
 def test_a_campaign_warns_only_of_an_option_that_none_of_its_runs_uses(call: Call) -> None:
     Path("mixed.yaml").write_text(
         "name: mixed\n"

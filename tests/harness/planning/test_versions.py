@@ -84,6 +84,7 @@ def test_a_stored_run_names_the_commit_and_omits_unset_versions(repository, tmp_
     assert "upgrade_from" not in stored
 
 
+@pytest.mark.nightly_except("raft")
 @pytest.mark.parametrize("system", ["raft", "fleet"])
 def test_a_copy_of_a_built_in_protocol_gives_the_same_run(system, tmp_path_factory):
     copy = tmp_path_factory.getbasetemp() / "copy-of-protocols"
@@ -100,6 +101,7 @@ def test_a_copy_of_a_built_in_protocol_gives_the_same_run(system, tmp_path_facto
     assert Path(core.handle.__code__.co_filename).is_relative_to(copy)
 
 
+@pytest.mark.nightly_except("raise SystemExit-HEAD-does not load", "---all-tag or commit")
 @pytest.mark.parametrize(
     ("old", "version", "words"),
     [

@@ -38,7 +38,7 @@ def test_a_protocol_without_monitors_is_checked_for_exceptions_only(tmp_path: Pa
     assert startup(run(tmp_path, "")).verdict == "valid"
 
 
-@pytest.mark.nightly_except("message", "record", "build", "os-error")
+@pytest.mark.nightly_except("message", "os-error")
 @pytest.mark.parametrize("defect", [*EFFECTS, "build", "recursion", "os-error"])
 def test_any_exception_makes_the_run_invalid(tmp_path: Path, defect: str) -> None:
     outcome = run(tmp_path, defect)

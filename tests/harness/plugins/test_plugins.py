@@ -117,13 +117,13 @@ THREE = [
 ]
 
 
-@pytest.mark.nightly_except("sim")
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "env",
     [
         "sim",
         "process",
-        pytest.param("docker", marks=[pytest.mark.needs("docker"), pytest.mark.nightly]),
+        pytest.param("docker", marks=pytest.mark.needs("docker")),
     ],
 )
 def test_a_family_of_others_bites_is_hidden_and_speaks_for_itself(

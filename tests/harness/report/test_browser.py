@@ -118,6 +118,7 @@ def witnesses(run):
     return [op for op in run.ops if op.index in run.results[0].anomalies[0].op_indexes]
 
 
+@pytest.mark.nightly_except("1366-False", "390-True")
 @pytest.mark.parametrize(("width", "dark"), [(1366, False), (1366, True), (390, False), (390, True)])
 def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page, failed, width, dark):
     run, path = failed

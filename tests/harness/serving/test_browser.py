@@ -53,6 +53,7 @@ def told(page, text):
     return page.eval(WAIT % msgspec.json.encode(text).decode())
 
 
+@pytest.mark.nightly
 def test_a_run_is_found_by_keyboard(page, served) -> None:
     page.visit(served.url)
     assert "121 of 121 runs" in told(page, "121 of 121 runs")
@@ -101,6 +102,7 @@ def test_the_page_says_when_the_server_has_ended(page, tmp_path) -> None:
     page.visit("about:blank")
 
 
+@pytest.mark.nightly
 def test_a_report_works_as_from_disk(page, served) -> None:
     page.visit(f"{served.url}store/raft/20261124T120000Z-7/report.html")
     assert page.eval("splitbrain.ready.then(() => splitbrain.visibleOps().length)") > 10
