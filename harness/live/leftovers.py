@@ -24,9 +24,13 @@ def owner() -> str:
 
 
 def gone(who: str, machine: str | None) -> bool:
-    """Return whether the process with the owner id ``who`` has exited; False on another machine, or without /proc."""
+    """Return whether the process with the owner id ``who`` has exited.
+
+    False if that cannot be told: it is on another machine, or one of the two processes has no /proc. Windows and
+    its Linux subsystem share both their name and their Docker engine.
+    """
     pid, _, started = who.partition(":")
-    if machine not in (None, socket.gethostname()) or not start_time(os.getpid()):
+    if machine not in (None, socket.gethostname()) or not start_time(os.getpid()) or who.endswith(":"):
         return False
     return not pid.isdecimal() or start_time(int(pid)) != started
 

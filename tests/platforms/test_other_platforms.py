@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.live import leftovers
 from harness.live.remote.container import ExecChannel
 from tests.harness.live.engines import held_engine
 
@@ -107,6 +108,14 @@ def test_a_compose_stack(platform, tmp_path, tmp_path_factory):
     command = "test --system stack/compose.yaml --checks checks.py --nemesis kill --time-limit 6 --seed 1"
     with held_engine(tmp_path_factory):
         check_commands(platform, tmp_path, {command: 0})
+
+
+def test_linux_does_not_remove_the_containers_of_a_harness_without_proc(monkeypatch):
+    with monkeypatch.context() as windows:
+        windows.setattr(leftovers, "start_time", lambda _: "")
+        owner = leftovers.owner()
+    assert not leftovers.gone(owner, None)
+    assert leftovers.gone(f"{os.getpid()}:0", None)
 
 
 def test_commands_in_a_container_work_over_a_pipe_that_cannot_be_polled():

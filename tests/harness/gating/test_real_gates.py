@@ -1,16 +1,15 @@
 """Whole gates on real nodes, with each kind of base."""
 
 import sys
-from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
-import docker
 import pytest
 
 from harness.live.containers.base import BASE
 from tests.command_line import refused
 from tests.harness.gating import projects
+from tests.harness.live.engines import held_engine
 from tests.text import mentions
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("git")]
@@ -47,11 +46,11 @@ def test_a_directory_whose_program_needs_another_command(project, call, tmp_path
 
 
 @pytest.fixture
-def images(project):
+def images(project, tmp_path_factory):
     """Yield the tags of an image with the toy server, and of one with a bug."""
     tags = {f"splitbrain-test:{uuid4().hex}": source for source in (SERVER, WRONG_SERVER)}
     (project.root / "Dockerfile").write_text(f"FROM {BASE}\nCOPY server.py /\n")
-    with closing(docker.from_env()) as client:
+    with held_engine(tmp_path_factory) as client:
         for tag, source in tags.items():
             (project.root / "server.py").write_text(source)
             client.images.build(path=str(project.root), tag=tag, rm=True)
