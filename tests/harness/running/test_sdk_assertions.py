@@ -11,6 +11,7 @@ from checkers.runs.antithesis import check_run
 from harness.campaigns.journal_entry import Entry, warnings
 from harness.live.containers.image import BASE
 from harness.live.third_party.sdk_output import FILE, SdkOutput
+from tests.harness.live.engines import held_engine
 
 
 def line(kind, message="m", *, hit=True, condition=True, must_hit=True):
@@ -128,11 +129,12 @@ def is_contained(stack, _calls):
 
 @pytest.mark.nightly
 @pytest.mark.needs("docker")
-def test_functions_and_assertions_in_a_container(tmp_path):
+def test_functions_and_assertions_in_a_container(tmp_path, tmp_path_factory):
     constants = f"FIRST, IMAGE = {line('always', condition=False)!r}, {BASE!r}"
     (tmp_path / "web.py").write_text(constants + CONTAINED)
     kill = {"start_ms": 0, "stop_ms": 100, "family": "kill", "shape": "explicit", "target": ["n0"]}
     fields = {"env": "docker", "nodes": 1, "time_limit": 1, "faults": [kill], "options": {"settling_s": 0.5}}
-    found = splitbrain.run(tmp_path / "web.py", eventually=[is_contained], store=tmp_path, **fields)
+    with held_engine(tmp_path_factory):
+        found = splitbrain.run(tmp_path / "web.py", eventually=[is_contained], store=tmp_path, **fields)
     assert found.signs == ["antithesis:m-failed"]
     assert {result.verdict for result in found.results if result.checker != "antithesis"} == {"valid"}
