@@ -26,6 +26,8 @@ class Hunt(msgspec.Struct):
     runs: int
     caught: bool
     seeds: dict[str, int | None]
+    others: tuple[str, ...] = ()
+    """the anomalies that its runs showed besides the expected ones"""
 
 
 def hunts(entries: Iterable[Entry]) -> list[Hunt]:
@@ -46,7 +48,8 @@ def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
                 seeds[sign] = entry.seed
     caught = any(entry.caught for entry in members) and None not in seeds.values()
     name = f"{head.group}: {head.bug or head.system}".removeprefix(": ")
-    return Hunt(cell, name, head.bug, len(members), caught, seeds)
+    others = sorted({sign for entry in members for sign in entry.anomalies} - seeds.keys())
+    return Hunt(cell, name, head.bug, len(members), caught, seeds, tuple(others))
 
 
 def describe(hunt: Hunt) -> str:
@@ -58,4 +61,5 @@ def describe(hunt: Hunt) -> str:
         return f"{hunt.name} caught by {seen}, in {runs}" if seen else f"{hunt.name} caught in {runs}"
     if not missing:
         return f"{hunt.name} not caught in {runs}"
-    return f"{hunt.name}: {missing} not found in {runs}" + (f" (found {seen})" if seen else "")
+    found = ", ".join(filter(None, (seen, *hunt.others)))
+    return f"{hunt.name}: {missing} not found in {runs}" + (f" (found {found})" if found else "")

@@ -101,6 +101,8 @@ def replay(
             "replay: --messages shows the original run and cannot be combined with --env or --times"
         )
     say(f"seed {spec.seed}: {folder}")
+    if spec.version is not None:
+        say(f"the nodes run the recorded version, without your later edits: {spec.version}", "yellow")
     if changed := changed_files(made_by):
         say(f"files changed since that run: {', '.join(changed)}; the replay tests the new version", "yellow")
     with in_original_directory(made_by):

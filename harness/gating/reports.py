@@ -16,6 +16,8 @@ from harness.gating import acceptance
 from harness.gating.answers import Finding
 from harness.gating.decision import ANNOTATIONS_MAX, CHECKED, NOTICED, Decision, Section
 from harness.report import assets
+from harness.shrinking import regression
+from harness.storage import shrunk
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
 
@@ -43,6 +45,8 @@ def _actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
     """Yield what the author can do about a finding, each with the command or the line to copy."""
     if finding.run:
         yield "Replay it", shlex.join(["splitbrain", "replay", finding.run])
+        if (test := Path(finding.run, shrunk.FOLDER, regression.FILE)).is_file():
+            yield "Confirm a fix", shlex.join(["pytest", str(test)])
     line = acceptance.suggestion(section.protocol, finding)
     if finding.stops and line:
         yield f"If it is intended, add this line to {acceptance.FILE}", line

@@ -86,9 +86,12 @@ class RealHunt:
             "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
         )
         counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
-        summary = (
-            f"The hunt made {count(len(self.runs), 'run')}: {counts}." if counts else "The hunt made no run."
-        )
+        if counts:
+            summary = f"The hunt made {count(len(self.runs), 'run')}: {counts}."
+        elif self._bench.has_new_failure:
+            summary = "The change failed before the hunt began."
+        else:
+            summary = "The hunt made no run."
         answer = Answer(
             summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
         )

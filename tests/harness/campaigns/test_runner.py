@@ -170,6 +170,7 @@ def test_a_cell_stops_when_it_is_caught(call: Call, monkeypatch: pytest.MonkeyPa
     ]
     assert re.search(r"met: no-sessions .*linearizability:nonlinearizable.* seed 3.*3 runs", out)
     assert "NOT MET: always-truncates: raft-invariants:CommittedIsDurable not found in 5 runs" in out
+    assert "(found linearizability:nonlinearizable)" in out
     state = read_state(newest())
     assert state is not None
     assert [(hunt.bug, hunt.caught, hunt.runs) for hunt in state.hunts] == [

@@ -62,7 +62,7 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     total, long, short, *verdicts = map(int, re.findall(r"\d+", summary.partition(".")[0]))
     assert total == long + short == sum(verdicts)
     for name in ("summary.md", "report.html", "junit.xml"):
-        assert mentions(project.result(name), "Member.serve")
+        assert mentions(project.result(name), "Member.serve", "test_shrunk.py")
         assert git(project.root, "rev-parse", "--short=10", "HEAD") in project.result(name)
     assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == 1
     project.edit(REFACTORED)

@@ -31,6 +31,10 @@ def test_a_bug_in_a_program_is_stopped(project, call):
     assert_stopped(
         project, call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *BRIEF)
     )
+    project.edit(NODE)
+    replayed = call("replay", next(finding["run"] for finding in project.findings() if finding["run"]))
+    assert replayed.code == 1
+    assert mentions(replayed.out, "recorded version")
 
 
 def test_a_directory_whose_program_needs_another_command(project, call, tmp_path_factory):
