@@ -41,6 +41,11 @@ class Budget:
         self._deadline = perf_counter() + seconds
         self._next_look = 0
 
+    @property
+    def out_of_time(self) -> str:
+        """The reason with which a search ends at its deadline."""
+        return f"the time budget of {self.of:g} s ran out"
+
     def share(self, parts: int) -> Budget:
         """Return a budget with 1/``parts`` of the remaining time and search states."""
         left = self.configurations_max
@@ -72,7 +77,7 @@ class Budget:
         if self.configurations >= self._next_look:
             self._next_look = self.configurations + 1000
             if perf_counter() > self._deadline:
-                self._ends(f"the time budget of {self.of:g} s ran out")
+                self._ends(self.out_of_time)
 
     def _ends(self, why: str) -> NoReturn:
         self.spent = why

@@ -86,7 +86,29 @@ def decide(objects: Objects, model: Model, engines: Iterable[Engine], budget: Bu
         decided.by[keys] = len(decided.engines)
         decided.why.update({int(keys[key]): reason for key, reason in found.why.items()})
         decided.engines.append(engine)
+    for number in range(len(decided.engines)):
+        _retry_late_keys(objects, model, decided, number, budget)
     return decided
+
+
+def _retry_late_keys(objects: Objects, model: Model, decided: Decided, engine: int, budget: Budget) -> None:
+    """Give the time that other keys did not need to those for which this engine ran out of its share.
+
+    Among thousands of keys, a share is shorter than a pause of the process. After a violation, the time is left for
+    explaining it.
+    """
+    tried = objects.keys
+    while decided.why and INVALID not in decided.status:
+        unknown = np.flatnonzero((decided.status == UNKNOWN) & (decided.by == engine))
+        keys = unknown[[decided.why.get(key) == budget.out_of_time for key in unknown.tolist()]]
+        if not 0 < len(keys) <= tried // 2:
+            return
+        tried = len(keys)
+        found = decided.engines[engine].decide(objects.some(keys), model, budget)
+        furthest = np.maximum(found.position, decided.position[keys])
+        decided.position[keys] = np.where(found.status == UNKNOWN, furthest, found.position)
+        decided.status[keys] = found.status
+        decided.why.update({int(keys[key]): reason for key, reason in found.why.items()})
 
 
 def shows_anything(objects: Objects, model: Model) -> bool:

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from checkers.history import MalformedHistoryError, Op
+from checkers.linearizability.budget import Budget
 from checkers.linearizability.checker import Linearizability, check
 from checkers.models import INCONSISTENT, MODELS, Model, ModelError, freeze, thaw
 from checkers.record import Record
@@ -73,6 +74,26 @@ def test_nemesis_ops_are_passed_over():
         ops = history(steps)
         ops.insert(2, Op(99, 0, "nemesis", "info", "kill", None, {"fault": 0, "phase": "start"}))
         assert check(ops).verdict == want
+
+
+@pytest.mark.parametrize(
+    ("pause_s", "second", "verdict"),
+    [(10, "release", "valid"), (10, "acquire", "invalid"), (70, "release", "unknown")],
+)
+def test_a_key_that_outlasts_its_share_gets_the_time_that_others_leave(pause_s, second, verdict, monkeypatch):
+    clock, share = [0], Budget.share
+
+    def paused_at_first(budget, parts):
+        part = share(budget, parts)
+        clock[0] = pause_s
+        return part
+
+    monkeypatch.setattr("checkers.linearizability.budget.perf_counter", lambda: clock[0])
+    monkeypatch.setattr(Budget, "share", paused_at_first)
+    requests = [(0, "acquire"), (0, second), *((key, "acquire") for key in range(1, 100))]
+    events = [(kind, f, key) for key, f in requests for kind in ("invoke", "ok")]
+    ops = [Op(index, index, 0, *event, None) for index, event in enumerate(events)]
+    assert check(ops, "owner-aware-mutex", budget_s=60).verdict == verdict
 
 
 def test_a_spent_budget_is_unknown_and_says_which_and_how_far():
