@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from checkers.history import MalformedHistoryError, Op
-from checkers.linearizability.budget import Budget
+from checkers.linearizability.budget import STRIDE, Budget
 from checkers.linearizability.checker import Linearizability, check
 from checkers.models import INCONSISTENT, MODELS, Model, ModelError, freeze, thaw
 from checkers.record import Record
@@ -77,20 +77,21 @@ def test_nemesis_ops_are_passed_over():
 
 
 @pytest.mark.parametrize(
-    ("pause_s", "second", "verdict"),
+    ("pause_s", "last", "verdict"),
     [(10, "release", "valid"), (10, "acquire", "invalid"), (70, "release", "unknown")],
 )
-def test_a_key_that_outlasts_its_share_gets_the_time_that_others_leave(pause_s, second, verdict, monkeypatch):
+def test_a_key_that_outlasts_its_share_gets_the_time_that_others_leave(pause_s, last, verdict, monkeypatch):
     clock, share = [0], Budget.share
 
     def paused_at_first(budget, parts):
         part = share(budget, parts)
-        clock[0] = pause_s
+        clock[0] = max(pause_s, clock[0] + 0.001)
         return part
 
     monkeypatch.setattr("checkers.linearizability.budget.perf_counter", lambda: clock[0])
     monkeypatch.setattr(Budget, "share", paused_at_first)
-    requests = [(0, "acquire"), (0, second), *((key, "acquire") for key in range(1, 100))]
+    requests = [(0, "acquire"), (0, "release")] * STRIDE
+    requests += [(0, "acquire"), (0, last), *((key, "acquire") for key in range(1, 100))]
     events = [(kind, f, key) for key, f in requests for kind in ("invoke", "ok")]
     ops = [Op(index, index, 0, *event, None) for index, event in enumerate(events)]
     assert check(ops, "owner-aware-mutex", budget_s=60).verdict == verdict
