@@ -85,7 +85,7 @@ def _forget_projects(request: pytest.FixtureRequest) -> Iterator[None]:
 def pytest_xdist_auto_num_workers() -> int:
     """Use more workers than cores, because tests of real clusters mostly wait."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return cores + 4
+    return cores + 2
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -101,6 +101,7 @@ def test_every_public_name_works_as_in_an_empty_directory(project, tmp_path, fir
     assert output(project, first + program + ending) == output(tmp_path, program)
 
 
+@pytest.mark.nightly
 def test_both_sides_import_and_pickle_their_own_during_and_after_a_run(project):
     program = f"""{USES}
 import splitbrain

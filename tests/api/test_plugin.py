@@ -147,6 +147,7 @@ class TestGenerated:
 """
 
 
+@pytest.mark.nightly
 def test_subtests_keep_their_runs_and_a_method_may_have_seeds_and_hypothesis(tmp_path):
     (tmp_path / "test_guest.py").write_text(GUEST)
     out = pytest_in(tmp_path, "-p", "_hypothesis_pytestplugin", "-rp")

@@ -87,6 +87,7 @@ def of_a_log(length: int) -> Iterator[TraceEvent]:
             )
 
 
+@pytest.mark.nightly
 def test_of_a_decided_value_little_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("checkers.replicas.agreement.REMEMBERED", 500)
     monkeypatch.setattr("checkers.replicas.replica_logs.PASSED_MAX", 500)

@@ -114,6 +114,7 @@ raft_events = st.one_of(
 )
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", STEPWISE)
 @settings(max_examples=sized(8, 150), deadline=None)
 @given(

@@ -43,6 +43,7 @@ def tasks(fleet):
     return json.loads(fleet("status", "--json"))["tasks"]
 
 
+@pytest.mark.nightly
 def test_tasks_are_done_in_their_order(fleet):
     fleet("add", "api", "write the API")
     fleet("add", "tests", "test it", "--after", "api")
@@ -59,6 +60,7 @@ def test_tasks_are_done_in_their_order(fleet):
         ]
 
 
+@pytest.mark.nightly
 def test_notes_and_locks_from_the_shell(fleet, call, monkeypatch):
     revision = json.loads(fleet("note", "plan", "one", "--json"))["revision"]
     refused(call("fleet", "note", "plan", "two", "--if-revision", "0"), f"has revision {revision}")

@@ -20,7 +20,7 @@ def nodes(tmp_path):
         yield nodes
 
 
-@pytest.mark.nightly_except("9")
+@pytest.mark.nightly
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
 def test_each_note_is_written_once_while_the_leader_fails(tmp_path, nodes, fault):
     async def write(fleet, agent, begun):
@@ -49,6 +49,7 @@ def test_each_note_is_written_once_while_the_leader_fails(tmp_path, nodes, fault
     }
 
 
+@pytest.mark.nightly
 def test_a_process_and_its_fork_are_two_clients(tmp_path):
     with running(tmp_path), Fleet(str(tmp_path)) as fleet:
         fleet.put("before", 1)

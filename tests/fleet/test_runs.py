@@ -11,7 +11,7 @@ from harness.running.run import execute
 SPEC = {"system": "fleet", "nodes": 3, "time_limit": 4.0, "interval": 1.0, "seed": 3}
 
 
-@pytest.mark.nightly_except("tasks")
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", ["register", "g-set", "lock", "tasks"])
 def test_a_run_is_valid(workload, tmp_path):
     outcome = execute(

@@ -361,6 +361,7 @@ def test_a_plan_is_added_again_after_a_partial_purge(fleet, board, call):
     refused(call("fleet", "add", "b", "--after", "old"), "exists")
 
 
+@pytest.mark.nightly
 def test_all_notes_of_a_raft_fleet_are_consistent(fleet):
     fleet("note", "n", "1", "--consistent", "--if-revision", "0")
     assert fleet("note", "n") == fleet("note", "n", "--consistent") == "1\n"

@@ -208,7 +208,7 @@ def test_an_error_that_all_word_differently_gets_none_of_their_texts():
     assert reply["text"] not in "xyz"
 
 
-@pytest.mark.nightly_except("1-valid")
+@pytest.mark.nightly
 @pytest.mark.parametrize(("liars", "verdict"), [(1, "valid"), (2, "invalid")])
 def test_the_harness_accepts_one_byzantine_validator_of_four_but_not_two(liars, verdict, tmp_path):
     fields = {"nodes": 4, "liars": liars, "nemesis": ["byzantine:equivocate"], "interval": 0.5, "rate": 30}

@@ -47,7 +47,7 @@ def test_an_outage_leaves_no_empty_keys_at_which_the_final_reads_would_stop():
     assert {op.key for op in history} == {0, 1}
 
 
-@pytest.mark.nightly_except("unknown_errors = (KeyError,)")
+@pytest.mark.nightly
 @pytest.mark.parametrize("declared", ["", "unknown_errors = (KeyError,)"])
 def test_a_client_file_may_raise_for_a_lock_that_it_has_released(tmp_path, declared):
     client = tmp_path / "client.py"

@@ -72,6 +72,7 @@ def test_another_result_under_the_same_token_is_a_second_one() -> None:
     assert [anomaly.type for anomaly in Tasks().check(Record(history)).anomalies] == ["finished-twice"]
 
 
+@pytest.mark.nightly
 def test_a_system_may_serve_adds_claims_and_results_alone() -> None:
     options = {name: value for spared in WORKLOAD.spare.values() for name, value in spared.items()}
     history, result = judged(Board(), options=options)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from checkers.columns import History
 from checkers.consistency.accesses import accesses
 from checkers.history import MalformedHistoryError, Op
@@ -75,6 +77,7 @@ def said(what: Callable[[list[Op]], Any], ops: list[Op]) -> str:
         return f"refused: {e}"
 
 
+@pytest.mark.nightly
 def test_arrays_say_what_each_operation_does() -> None:
     refused = 0
     for seed in range(sized(600, 3000)):

@@ -209,7 +209,7 @@ def causally(ops: list[Op], level: str) -> bool:
     return all(any(explains(order, *read) for order in orders) for read in reads)
 
 
-@pytest.mark.nightly_except("cc-append", "ccv-write")
+@pytest.mark.nightly
 @pytest.mark.parametrize("write", ["write", "append"])
 @pytest.mark.parametrize("level", ["cc", "ccv"])
 def test_causal_against_the_definition(level: str, write: str) -> None:

@@ -284,7 +284,7 @@ def test_what_is_nested_without_end_is_refused_with_its_place(prefix: str, tmp_p
         formats.read(path)
 
 
-@pytest.mark.nightly_except("as installed")
+@pytest.mark.nightly
 def test_a_text_of_many_escapes_takes_no_more_room_than_other_texts() -> None:
     text = '"' + "\\u0041" * 100_000 + '"'
     tracemalloc.start()

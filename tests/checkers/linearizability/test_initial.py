@@ -20,7 +20,7 @@ def written_first(ops):
     return [*first, *(Op(op.index + 2, op.time, op.process, op.type, op.f, None, op.value) for op in ops)]
 
 
-@pytest.mark.nightly_except("cas-register")
+@pytest.mark.nightly
 @pytest.mark.parametrize("model", ["cas-register", "cas-register-strict"])
 def test_what_a_register_begins_with_is_as_if_it_had_been_written(model):
     random = Random(model)

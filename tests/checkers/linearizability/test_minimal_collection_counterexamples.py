@@ -49,7 +49,7 @@ def left(oracle, steps, kept, position):
     return some
 
 
-@pytest.mark.nightly_except("append-kv-append", "set, read whole-set")
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("name", "engine"),
     [
@@ -77,6 +77,7 @@ def test_a_counterexample_is_nonlinearizable_and_minimal(name, engine):
     assert sizes >= {2, 3}
 
 
+@pytest.mark.nightly
 def test_the_counterexample_for_a_list_is_nonlinearizable():
     kinds, sizes = set(), set()
     for oracle, steps, anomaly in violations("append-list", "append"):

@@ -50,7 +50,7 @@ def known(objects, position):
     ]
 
 
-@pytest.mark.nightly_except("0")
+@pytest.mark.nightly
 @pytest.mark.parametrize("seed", range(3))
 def test_a_counterexample_is_nonlinearizable_and_minimal(seed):
     random = Random(seed)

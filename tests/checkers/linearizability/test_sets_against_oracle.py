@@ -78,6 +78,7 @@ def tried(*changes: str) -> list[tuple[str, bool]]:
     ]
 
 
+@pytest.mark.nightly
 def test_what_is_found_of_removed_elements_has_no_order() -> None:
     found = tried("add", "remove")
     assert ("invalid", True) not in found

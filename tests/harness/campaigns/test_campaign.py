@@ -164,6 +164,7 @@ def test_runs_are_held_to_the_gates_limits(tmp_path: Path) -> None:
     assert planned("name: c\n", tmp_path)[0].spec.options == {}
 
 
+@pytest.mark.nightly
 def test_a_run_that_recovers_too_slowly_is_invalid_by_itself(call: Call) -> None:
     text = "name: c\nbaseline: false\ndefaults: {nemesis: [kill], time_limit: 3, rate: 30}\ngate: {max_recovery_s: "
     for limit, code in ((60, 0), (0.0001, 1)):

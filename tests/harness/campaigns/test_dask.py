@@ -46,6 +46,7 @@ def newest() -> State:
     return state
 
 
+@pytest.mark.nightly
 def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
     Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 4}\n")
     there = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)

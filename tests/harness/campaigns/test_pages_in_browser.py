@@ -75,6 +75,7 @@ def test_the_page_fits_and_leads_with_its_reason(page, tmp_path, write, reason, 
     assert page.errors == []
 
 
+@pytest.mark.nightly
 def test_the_filter_hides_runs_on_a_phone(page, tmp_path):
     page.open(campaign_page(tmp_path), width=390)
     page.type("#find", "unknown")

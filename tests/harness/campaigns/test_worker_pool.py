@@ -23,6 +23,7 @@ def processes() -> Iterator[Processes]:
     made.end()
 
 
+@pytest.mark.nightly
 def test_a_process_serves_until_it_dies(processes: Processes) -> None:
     first = processes.call(_pid, None)
     assert processes.call(_pid, None) == first != os.getpid()

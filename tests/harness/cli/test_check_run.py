@@ -42,6 +42,7 @@ def test_a_given_option_overrides_a_recorded_one(call, raft_run):
     assert call("check", str(RUN), "--checker", "progress", "--option", "max_recovery_s=9").code == 0
 
 
+@pytest.mark.nightly
 def test_a_recorded_time_limit_does_not_override_a_given_one(call):
     call("test", "--nodes", "3", "--nemesis", "partition,kill", "--time-limit", "6", "--seed", "1")
     assert call("check", str(RUN), "--checker", "catch-up").code == 0

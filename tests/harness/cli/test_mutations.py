@@ -111,6 +111,7 @@ def mutation(stream: Stream) -> tuple[str, list[str]]:
         return "name: c\nruns: &a [*a]\n", flags
 
 
+@pytest.mark.nightly
 def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     def run(self: CampaignRunner, jobs: int) -> Judgement:
         del jobs

@@ -171,7 +171,7 @@ EACH_FORMAT_ONCE = [(events, as_lines), (operations, as_array), (events, as_edn)
 OTHER_LAYOUTS = [(operations, as_lines), (events, as_array), (operations, as_edn), (events, as_csv)]
 
 
-@pytest.mark.nightly_except("events-as_lines")
+@pytest.mark.nightly
 @pytest.mark.parametrize(("layout", "write"), EACH_FORMAT_ONCE + sized([], OTHER_LAYOUTS))
 def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
     layout: Any, write: Any, tmp_path: Path

@@ -84,7 +84,7 @@ def test_both_versions_share_a_generated_module(project):
     assert found.generator_inputs == [project.root / "a.proto"]
 
 
-@pytest.mark.nightly_except("renamed")
+@pytest.mark.nightly
 @pytest.mark.usefixtures("slowdown")
 @pytest.mark.parametrize("how", ["renamed", "submodule"])
 def test_the_base_is_found_elsewhere(project, call, monkeypatch, how):

@@ -169,7 +169,7 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
     assert mentions(" ".join(cause.lines()), "Node.recover", "store.py", "n0")
 
 
-@pytest.mark.nightly_except("beside-a-moved-statement")
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("change", "names"),
     [
@@ -320,6 +320,7 @@ def test_names_nothing_without_time(tmp_path):
     assert mentions(cause.reason, "time")
 
 
+@pytest.mark.nightly
 def test_leaves_no_trace_in_the_process_or_the_working_tree(tmp_path):
     finders = list(sys.meta_path)
     assert cause_of(tmp_path, [FORGETS, *HARMLESS]).edits

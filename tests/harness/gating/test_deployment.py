@@ -117,6 +117,7 @@ def test_a_new_message_is_a_warning_until_it_is_sent(deploy):
     assert (answer.verdict, keys(answer)) == ("valid", [("warning", "message:news")])
 
 
+@pytest.mark.nightly
 def test_a_new_message_that_reaches_the_base_is_a_failure(deploy):
     assert keys(deploy(*NEWS, 'Ping(b"v1", 5)', "News()")) == [("failure", "message:news")]
 

@@ -267,7 +267,8 @@ def test_a_failure_that_became_much_more_frequent_is_new():
     ],
     ids=["harmless", "incompatible", "slower"],
 )
-def test_the_whole_gate(project, source, code):
+def test_the_whole_gate(project, source, code, monkeypatch):
     project.edit(source)
-    called = project.gate("--minutes=1.5")
+    end_hunts_after(monkeypatch, 150)
+    called = project.gate("--minutes=10")
     assert called.code == code, called

@@ -56,7 +56,7 @@ def line_of(source, text):
     return source[: source.index(text)].count("\n") + 1
 
 
-@pytest.mark.nightly_except("")
+@pytest.mark.nightly
 @pytest.mark.parametrize("header", ["", "# coding: latin-1"])
 def test_a_mutant_differs_only_where_its_trigger_is_met(tmp_path, header):
     file = tmp_path / "code.py"

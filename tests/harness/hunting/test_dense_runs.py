@@ -120,6 +120,7 @@ def test_the_summary_names_the_points_and_messages_that_were_not_tried():
     assert msgspec.convert({"valid": 1}, ShortRuns).points_summary == ""
 
 
+@pytest.mark.nightly
 def test_a_batch_counts_its_messages_and_points():
     timed = msgspec.structs.replace(space_of("two_phase_commit"), stated=frozenset({"rate"}))  # no rounds
     made = batch(timed, range(12))

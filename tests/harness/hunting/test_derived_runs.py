@@ -69,6 +69,7 @@ def test_a_series_does_not_depend_on_how_it_is_divided_into_batches():
     assert [table.entries for table in rest.frontier.tables] == [t.entries for t in whole.frontier.tables]
 
 
+@pytest.mark.nightly
 def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
     timed = msgspec.structs.replace(SPACE, stated=frozenset({"rate"}))  # no runs in rounds
     frontier, draws, struck = batch(timed, range(10)).frontier, Streams(1).stream("test"), []

@@ -103,6 +103,7 @@ def test_other_peoples_data_stay_as_they_are(call: Call) -> None:
     assert "kill:leave" not in space.faults["kill"], "it would not understand that"
 
 
+@pytest.mark.nightly
 def test_a_client_that_is_wrong_is_named_before_the_hunt(call: Call) -> None:
     call("init")
     client = Path("splitbrain/client.py")
@@ -157,6 +158,7 @@ def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
         assert run.op_timeout >= 8 * run.options["disk"]["max_us"] / 1e6
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
 def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     called = call("hunt", "--runs", "0", "--short-runs", "5", "--seed", "1", "--jobs", "1")
@@ -170,6 +172,7 @@ def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     assert "leaves nothing to run" in call("hunt", "--runs", "0", "--short-runs", "0").err
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
 def test_a_hunt_keeps_to_the_named_workloads_and_faults(call: Call) -> None:
     named = (
@@ -201,6 +204,7 @@ def test_a_hunt_rejects_unknown_names(call: Call, flag: str, value: str) -> None
     refused(call("hunt", flag, value), flag[2:])
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
 def test_the_outcome_of_a_hunt_counts_its_runs(tmp_path: Path) -> None:
     outcome = splitbrain.hunt(

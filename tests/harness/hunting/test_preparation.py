@@ -26,6 +26,7 @@ SYSTEM = msgspec.structs.replace(SYSTEM, build=build, sessions=True, unpromised=
 """
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("addition", "skipped"),
     [
@@ -60,6 +61,7 @@ SYSTEM = msgspec.structs.replace(SYSTEM, build=build)
 """
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("answer", "named", "skipped"),
     [

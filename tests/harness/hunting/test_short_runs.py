@@ -77,6 +77,7 @@ def test_short_runs_cover_every_fault_type_mostly_on_three_nodes():
     assert runs[7] == short_run(space, 7)
 
 
+@pytest.mark.nightly
 def test_leases_have_their_real_length_and_clocks_drift_only_as_far_as_they_allow():
     space = search_space(RunSpec())
     for draw in (short_run, drawn):
@@ -139,6 +140,7 @@ class Picky(Raft):
         return super().handle(event, now)
 
 
+@pytest.mark.nightly
 def test_coverage_names_what_no_run_executed(monkeypatch):
     register(monkeypatch, build=made(Picky))
     space = search_space(RunSpec(system="mine"))

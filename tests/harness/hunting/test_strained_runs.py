@@ -48,7 +48,7 @@ def recorded(spec):
     return recording
 
 
-@pytest.mark.nightly_except("raft", "bft")
+@pytest.mark.nightly
 @pytest.mark.parametrize("system", ["raft", "fleet", "bft", "fleet-bft"])
 def test_a_protocol_serves_large_values_on_slow_links(system):
     for spec in strained(system, is_heavy, sized(1, 40)):
@@ -100,6 +100,7 @@ def test_clocks_drift_only_on_the_nodes_that_may_be_byzantine():
         assert not any(fault.permanent for fault in spec.faults)
 
 
+@pytest.mark.nightly
 def test_the_board_serves_while_clocks_drift_and_the_hunt_counts_that():
     for spec in strained("fleet-bft", drifts, sized(1, 100)):
         assert not [*signs(recorded(spec).results())], spec.seed

@@ -109,7 +109,7 @@ def test_a_burst_at_one_node_reaches_the_state_of_all():
     assert members["n3"].core.ledger.machine.read({"type": "read", "key": "burst-69"})["value"] == 69
 
 
-@pytest.mark.nightly_except("overload-raft", "many-items-raft", "mixed-sizes-gossip")
+@pytest.mark.nightly
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
 @pytest.mark.parametrize("recipe", LOADED, ids=lambda recipe: recipe.name)
 def test_the_protocols_serve_under_load(system, recipe):

@@ -39,6 +39,7 @@ def decoded(trace: io.BytesIO) -> list[TraceEvent]:
     return [msgspec.json.decode(line, type=TraceEvent) for line in trace.getvalue().splitlines()]
 
 
+@pytest.mark.nightly
 def test_observers_see_the_merged_trace_in_order_and_triggers_see_it_live(tmp_path: Path) -> None:
     triggers, seen, trace = Triggers(), Seen(), io.BytesIO()
     fired: list[str] = []
@@ -62,6 +63,7 @@ def test_observers_see_the_merged_trace_in_order_and_triggers_see_it_live(tmp_pa
     assert fired[0] in [e.node for e in events if e.kind == "role" and e.data["role"] == "leader"]
 
 
+@pytest.mark.nightly
 def test_an_interrupted_run_leaves_its_trace(tmp_path: Path) -> None:
     trace = io.BytesIO()
 

@@ -108,6 +108,7 @@ def test_every_field_has_a_sample() -> None:
     assert [field for field, fields in SAMPLES.items() if fields[field] == getattr(RunSpec(), field)] == []
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("case", [*SAMPLES, *UNUSUAL])
 def test_the_printed_command_gives_the_same_run(
     call: Call, monkeypatch: pytest.MonkeyPatch, case: str

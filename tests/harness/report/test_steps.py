@@ -152,6 +152,7 @@ def test_a_step_that_does_not_exist_is_rejected(run, call, place, word):
     refused(call("replay", str(run), "--break", place), word)
 
 
+@pytest.mark.nightly
 def test_a_campaign_records_the_steps_of_its_failures_only(tmp_path, monkeypatch):
     monkeypatch.setenv(inspection.STEPS_VARIABLE, "5")
     for name, bug in (("failed", stepped.ROUNDS.bug), ("passed", None)):

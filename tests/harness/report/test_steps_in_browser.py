@@ -61,6 +61,7 @@ def selected(page):
     return int(*texts(page, f"{SELECTED} .gutter"))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("width", "dark"), SCREENS)
 def test_mouse_and_keys_step_through_a_failure(page, raft, width, dark):
     steps = read_steps(raft.parent).steps

@@ -61,13 +61,7 @@ SLOW = System(
 )
 
 
-@pytest.mark.nightly_except(
-    "2.3-False-found0-20000",
-    "12-False-found1-20000",
-    "99-False-found2-20000",
-    "12-True-found3-20000",
-    "99-True-found4-20000",
-)
+@pytest.mark.nightly
 @pytest.mark.parametrize("healed_ms", [19_000, 20_000])
 @pytest.mark.parametrize(
     ("starts_s", "says", "found"),

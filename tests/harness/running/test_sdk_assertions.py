@@ -98,6 +98,7 @@ def is_done(stack, _calls):
     stack["bank"].exec("sh", "-c", "test -e $SPLITBRAIN_DATA/done")
 
 
+@pytest.mark.nightly
 def test_the_python_sdk_in_a_process(tmp_path):
     group = f"Group('bank', command={[sys.executable, '-c', NODE]!r}, ports=[8000])"
     (tmp_path / "bank.py").write_text(

@@ -63,6 +63,7 @@ def test_a_malformed_time_limit_is_rejected(tmp_path, monkeypatch, given):
         experiment(tmp_path)
 
 
+@pytest.mark.nightly
 def test_the_console_names_the_liars_and_the_experiment_in_fifteen_lines(tmp_path, call):
     command = (
         "test --system gossip --workload or-set --nodes 3 --time-limit 2 --interval 1 --rate 30 --seed 1"

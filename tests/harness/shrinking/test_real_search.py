@@ -156,6 +156,7 @@ def test_a_run_without_a_result_is_no_rerun(monkeypatch: pytest.MonkeyPatch, tmp
     assert (best, outcome.tried, outcome.reruns) == (None, 0, 0)
 
 
+@pytest.mark.nightly
 def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def cause(spec: RunSpec) -> Fault | None:
         if len(system.runs) > 1 and len(spec.faults) > 1:
@@ -173,6 +174,7 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
     assert any(len(spec.faults) == 2 for spec in system.runs)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("timing", [True, False])
 def test_overload_casts_doubt_on_a_users_timing_anomaly(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, *, timing: bool

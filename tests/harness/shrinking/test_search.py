@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from harness.diagnosis.console import run_headline
 from harness.planning.spec import RunSpec
 from harness.shrinking.delta_debugging import fewer_faults, reseeded, weaker_faults
@@ -54,6 +56,7 @@ def test_short_runs_with_few_faults_get_the_most_seeds() -> None:
     assert tried[1] == tried[2] > tried[3] > 0
 
 
+@pytest.mark.nightly
 def test_of_a_run_that_need_not_fail_again_the_record_is_kept(tmp_path: Path) -> None:
     spec = RunSpec(bug="no-sessions", nemesis=["partition", "link"], seed=2, nodes=3, time_limit=5, rate=100)
     kept = tmp_path / "kept"

@@ -123,6 +123,7 @@ def test_every_line_of_the_trace_carries_the_rolling_hash(here):
     assert len(set(by_step.values())) == len(by_step)
 
 
+@pytest.mark.nightly
 def test_an_override_of_one_draw_changes_the_run_from_there_on(here, tmp_path):
     bent = spec(overrides={"timer/n0": {1: 0}})
     execute(bent, tmp_path / "one", report=False)
@@ -131,6 +132,7 @@ def test_an_override_of_one_draw_changes_the_run_from_there_on(here, tmp_path):
     assert sums(tmp_path / "one") != sums(here[0])
 
 
+@pytest.mark.nightly
 def test_replay_locates_a_planted_iteration_over_an_unordered_set(tmp_path):
     flags = ["--time-limit", "1", "--rate", "20", "--seed", "5", "--store", str(tmp_path)]
     first = python(["-m", "tests.harness.sim.planted", "test", *flags], HASH_SEEDS[0])

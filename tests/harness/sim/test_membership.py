@@ -57,7 +57,7 @@ def test_members_come_and_go_and_nothing_is_lost(
     assert len([shape for shape in bit if shape.startswith("membership:")]) > 2
 
 
-@pytest.mark.nightly_except("broadcast")
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", ["broadcast", "pn-counter"])
 def test_no_spare_is_asked_before_a_run_begins(workload: str, tmp_path) -> None:
     outcome = execute(replace(SPEC, workload=workload, time_limit=3.0), tmp_path, report=False)

@@ -23,6 +23,7 @@ FIRST = {
     "no-sessions": 3,
     "reads-before-own-commit": 2,
     "trusts-one-reply": 2,
+    "unchecked-block-time": 3,
     "vote-not-persisted": 3,
 }
 """seeds that show a bug which most do not; where a change has moved them, the others are tried"""

@@ -202,6 +202,7 @@ def test_branches_share_the_steps_before_their_moment():
     assert len(set(steps)) > 2
 
 
+@pytest.mark.nightly
 def test_a_branch_of_a_branch_repeats_its_parent():
     space = prepare(RunSpec()).space
     spec = generated(space, 1)
@@ -300,6 +301,7 @@ def test_a_run_with_rounds_still_reports_a_storm(tmp_path):
     assert "storm:storm" in shown(replace(scripted(start_ms=1000), system=str(tmp_path / "echo.py")))
 
 
+@pytest.mark.nightly
 def test_the_usual_limit_of_storms_applies_after_the_rounds(tmp_path):
     (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "2"))
     restart = Fault(start_ms=20, stop_ms=21, family="kill", shape="explicit", target=("n0",))

@@ -136,6 +136,7 @@ def test_a_node_keeps_its_version_and_the_record_names_both(tmp_path):
     assert executed(spec)[0].history == recording.history
 
 
+@pytest.mark.nightly
 def test_the_report_names_the_old_version(tmp_path):
     spec = pings(tmp_path)
     execute(spec, tmp_path / "run")
@@ -190,6 +191,7 @@ def copy(tmp_path_factory) -> str:
     return str(path)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("nemesis", [(), ("partition",), ("upgrade:rollback",)])
 def test_every_run_of_a_hunt_has_an_upgrade(copy, nemesis):
     space = search_space(RunSpec(upgrade_from=copy), ["register"], nemesis)
@@ -200,6 +202,7 @@ def test_every_run_of_a_hunt_has_an_upgrade(copy, nemesis):
             assert any(f.family == "upgrade" and upgrade.destination(f) == "new" for f in allowed)
 
 
+@pytest.mark.nightly
 def test_byzantine_nodes_cause_no_alarm(copy):
     spec = RunSpec(
         system="bft",

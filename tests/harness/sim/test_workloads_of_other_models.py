@@ -23,7 +23,7 @@ def outcome(tmp_path, workload, **changes):
     return execute(run, tmp_path, report=False)
 
 
-@pytest.mark.nightly_except("kafka")
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", ["bank", "g-counter", "pn-counter", "kafka", "long-fork"])
 def test_the_sound_build_is_valid(tmp_path, workload):
     found = outcome(tmp_path, workload, rate=sized(100.0, 200.0))

@@ -41,7 +41,7 @@ def spec(workload: str, seed: int = 4) -> RunSpec:
     )
 
 
-@pytest.mark.nightly_except("g-set", "membership")
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
     found = execute(spec(workload), tmp_path, report=workload == "g-set")

@@ -44,6 +44,7 @@ def test_what_the_first_release_stored_opens_whole_and_goes_on_in_a_compacted_lo
     files.close()
 
 
+@pytest.mark.nightly
 def test_a_log_holds_little_beside_what_is_of_use():
     one = One("n0", n=1)
     compacted = 0

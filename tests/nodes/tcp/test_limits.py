@@ -37,6 +37,7 @@ def start(tmp_path):
         yield started
 
 
+@pytest.mark.nightly
 def test_idle_connections_on_all_ports_leave_descriptors_for_the_log(start):
     node = start(*SNAPSHOTS)
     client = node.connect()
@@ -104,6 +105,7 @@ def test_a_defect_in_a_parser_ends_only_its_connection(start, tmp_path):
     assert "ZeroDivisionError" in node.events("connection_failed")[0]["detail"]
 
 
+@pytest.mark.nightly
 def test_pipelined_reads_of_a_large_value_do_not_exhaust_the_memory(start):
     node = start()
     client = node.connect()

@@ -101,6 +101,7 @@ def test_a_holder_must_be_served_even_if_conflicts_have_no_code(workload: str, r
     assert any(mentions(anomaly.explanation, "error 22") for anomaly in result.anomalies)
 
 
+@pytest.mark.nightly
 def test_an_operation_that_is_too_rare_to_prove_an_outage_is_mentioned() -> None:
     cell = Cell(
         replace(ROW["kafka"], options={"commit_percent": 3}), breaks.RejectsOperation, "commit_offsets"

@@ -82,7 +82,7 @@ def stress(tmp_path, monkeypatch):
     return run
 
 
-@pytest.mark.nightly_except("unbounded-list", "bounded-list")
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("statement", "scenario", "key", "is_found"),
     [
@@ -113,6 +113,7 @@ def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_foun
     assert key in keys if is_found else not keys
 
 
+@pytest.mark.nightly
 def test_further_setups_run_until_the_change_has_been_executed(stress):
     trials = stress("self.waiting.pop(number)", CALM, LOSSY, LOSSY)
     assert [len(trial.pairs) for trial in trials] == [1, 1, 0]
@@ -124,6 +125,7 @@ def test_a_setup_that_never_reaches_the_change_is_not_compared(stress):
     assert not trial.is_compared
 
 
+@pytest.mark.nightly
 def test_a_pair_without_a_leak_still_shows_that_the_steps_differed(stress):
     [trial] = stress(f"{EXPIRE}; out += [Send(self.peer, Copy(0))]", LOSSY)
     old, new = trial.pairs[0]

@@ -45,7 +45,7 @@ int main(int count, char **arguments) {
 """
 
 
-@pytest.mark.nightly_except("-3600.25")
+@pytest.mark.nightly
 @pytest.mark.needs("faketime")
 @pytest.mark.parametrize("offset_s", [3600.25, -3600.25])
 def test_all_threads_and_their_children_see_the_offset(tmp_path: Path, offset_s: float) -> None:

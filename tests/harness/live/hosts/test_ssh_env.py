@@ -244,6 +244,7 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
     assert sweep_hosts(hosts.file) == (0, [])
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("namespaces", "sshd")
 def test_what_is_left_of_another_machine_s_harness_is_removed_when_asked(hosts: Hosts) -> None:
     hosts.place(0).mkdir(exist_ok=True)

@@ -6,6 +6,8 @@ import asyncio
 import re
 from itertools import count
 
+import pytest
+
 import splitbrain
 from harness.live.links import recorded_network
 from harness.live.links.stdio_network import Latency
@@ -28,6 +30,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.nightly
 def test_the_api_the_command_and_the_report_show_them(call, tmp_path):
     cut = {"start_ms": 0, "stop_ms": 300, "family": "partition", "shape": "isolated-node", "target": ["n0"]}
     result = splitbrain.run(

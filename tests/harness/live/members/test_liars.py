@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 from harness.live.members.liars import Interceptor
 from harness.live.runtime import line
@@ -73,6 +74,7 @@ def test_a_request_may_get_an_answer_that_the_program_never_gave() -> None:
     play(act())
 
 
+@pytest.mark.nightly
 def test_a_node_lies_when_it_is_asked_to_and_after_a_restart(tmp_path: Path) -> None:
     async def main(cluster: Any) -> None:
         await cluster.lie("n0", Lie("withhold", ("n1",)))

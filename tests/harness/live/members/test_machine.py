@@ -20,6 +20,7 @@ from nodes.clock import moment
 from tests.harness.live.clusters import ECHO, Client, live, script, until
 
 
+@pytest.mark.nightly
 def test_lost_snapshots_leave_the_log_and_can_be_restored(tmp_path: Path) -> None:
     folder, remote = tmp_path / "the data", LocalRemote("here")
     folder.mkdir()

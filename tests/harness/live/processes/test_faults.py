@@ -48,6 +48,7 @@ def _seen(cluster: LiveCluster) -> int:
     return 0 if count is None else count.delivered + count.refused
 
 
+@pytest.mark.nightly
 def test_a_cut_refuses_one_direction_until_every_cut_is_released(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         first = await cluster.cut([("n0", "n1")])
@@ -65,6 +66,7 @@ def test_a_cut_refuses_one_direction_until_every_cut_is_released(tmp_path: Path)
     live(main, tmp_path / "run", bin=script(tmp_path, GOSSIP))
 
 
+@pytest.mark.nightly
 def test_rules_lose_double_delay_and_reorder(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
@@ -117,6 +119,7 @@ def test_pause_is_seen_in_proc_and_messages_wait(tmp_path: Path) -> None:
     live(main, tmp_path / "run", bin=script(tmp_path, ECHO))
 
 
+@pytest.mark.nightly
 def test_a_request_that_was_under_way_when_its_node_was_paused_has_waited(tmp_path: Path) -> None:
     """If all clients already wait, no new message comes, but the pause must count as noticed."""
     word = tmp_path / "word"

@@ -43,6 +43,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.nightly
 def test_a_node_gets_nothing_before_it_answered_init_and_loses_nothing_by_it(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)

@@ -19,7 +19,7 @@ pid_file.write_text(str(subprocess.Popen(["sleep", "600"], start_new_session=DET
 """
 
 
-@pytest.mark.nightly_except("True")
+@pytest.mark.nightly
 @pytest.mark.parametrize("detached", [False, True])
 def test_the_children_of_a_killed_node_are_reaped(tmp_path: Path, detached: bool) -> None:
     async def main(cluster: LiveCluster) -> None:

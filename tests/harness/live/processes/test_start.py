@@ -102,6 +102,7 @@ def test_a_power_loss_of_a_node_without_accounts_is_refused(tmp_path: Path) -> N
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, ECHO))
 
 
+@pytest.mark.nightly
 def test_an_error_in_the_middle_passes_through_and_the_nodes_are_gone(tmp_path: Path) -> None:
     pids: list[int] = []
 

@@ -87,7 +87,7 @@ class Frames:
         return {name: count - self._before[name] for name, count in self._counted().items()}
 
 
-@pytest.mark.nightly_except("loss")
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("rule", "told"),
     [
@@ -145,6 +145,7 @@ def test_a_cut_is_one_way_and_leaves_the_connection(tmp_path: Path) -> None:
     live(main, tmp_path / "run", nodes=2, transport="tcp")
 
 
+@pytest.mark.nightly
 def test_a_call_whose_connection_breaks_has_no_answer_and_the_next_one_has(tmp_path: Path) -> None:
     """The outcome is unknown, not a failure: the harness never guesses."""
 

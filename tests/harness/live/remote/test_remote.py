@@ -258,6 +258,7 @@ def test_defaults_of_a_hosts_file(tmp_path: Path) -> None:
     assert [(h.user, h.sudo) for h in hosts] == [("you", True), ("me", True)]
 
 
+@pytest.mark.nightly
 def test_a_refused_connection_is_tried_three_times(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pauses: list[float] = []
     monkeypatch.setattr("harness.live.remote.ssh.time", SimpleNamespace(sleep=pauses.append))
