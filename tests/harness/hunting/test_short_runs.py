@@ -36,11 +36,8 @@ def register(monkeypatch, **fields) -> None:
 
 @pytest.mark.parametrize(
     ("system", "runs"),
-    [
-        # tests/nodes has small samples of raft and bft
-        *(("gossip", sized(7, 25)), ("fleet", sized(4, 20)), ("notes", sized(4, 15))),
-        *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
-    ],
+    # tests/nodes has samples of raft and bft, and the nightly hunts make thousands of runs of each system
+    [("gossip", sized(7, 25)), ("fleet", sized(4, 20)), ("notes", sized(4, 15))],
 )
 def test_the_reference_systems_pass_and_leave_no_files(system, runs, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
