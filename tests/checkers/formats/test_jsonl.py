@@ -27,13 +27,12 @@ LINE = b'{"index":0,"time":9,"process":0,"type":"invoke","f":"read"}'
 
 
 def outcome(line: bytes) -> Op | None:
-    """Return what msgspec makes of a line, with integers of 64 bits."""
+    """Return what msgspec makes of a line, with an index and a time of 64 bits."""
     try:
         op = msgspec.json.decode(line, type=Op)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
-    numbers = [op.index, op.time, *([op.process] if isinstance(op.process, int) else [])]
-    return op if all(-(1 << 63) <= n < 1 << 63 for n in numbers) else None
+    return op if all(-(1 << 63) <= n < 1 << 63 for n in (op.index, op.time)) else None
 
 
 def read(path: Path, data: bytes) -> list[Op]:
