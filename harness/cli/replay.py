@@ -101,10 +101,7 @@ def replay(
             "replay: --messages shows the original run and cannot be combined with --env or --times"
         )
     say(f"seed {spec.seed}: {folder}")
-    if spec.version is not None:
-        say(f"the nodes run the recorded version, without your later edits: {spec.version}", "yellow")
-    if changed := changed_files(made_by):
-        say(f"files changed since that run: {', '.join(changed)}; the replay tests the new version", "yellow")
+    _say_which_code(spec.version, changed_files(made_by))
     with in_original_directory(made_by):
         if messages:
             return _print_messages(
@@ -135,6 +132,14 @@ def replay(
             say(f"report: {run_report(folder)}")
         return VERDICT_CODES[result.replayed]
     return _report_divergence(result)
+
+
+def _say_which_code(version: str | None, changed: Sequence[str]) -> None:
+    """Say if the replay runs other code than the working tree's, or than the original run did."""
+    if version is not None:
+        say(f"the nodes run the recorded version instead of the working tree: {version}", "yellow")
+    if changed:
+        say(f"files changed since that run: {', '.join(changed)}; the replay tests the new version", "yellow")
 
 
 def _debug(folder: Path, stop_at: str, *, is_plain: bool) -> int:
