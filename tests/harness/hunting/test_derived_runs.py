@@ -140,7 +140,8 @@ def test_a_node_is_damaged_if_another_member_has_a_copy(nodes, spares, damaged):
 def test_a_series_finds_a_node_without_snapshots_that_withholds_its_log(monkeypatch):
     monkeypatch.setattr(Raft, "_must_share_log", lambda *_: False)
     space = search_space(RunSpec(options={"config": {"log_entries_max": 2}}))
-    [(failed, _)] = batch(space, range(1500), Frontier(), first=True).failed
+    [(failed, sign)] = batch(space, range(1500), Frontier(), first=True).failed
+    assert sign == "invariants:invariant-violated"
     monkeypatch.undo()
     correct = Recording(make_plan(failed.spec), None)
     correct.make(None)

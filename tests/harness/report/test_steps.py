@@ -22,6 +22,7 @@ from harness.shrinking.whole_state import ITEMS_MAX, OUTBOX, whole_state
 from harness.storage.messages_file import MESSAGES_FILE, Activity
 from harness.storage.steps_file import STEPS_FILE, Step, Steps, encoded, read_steps
 from nemeses.family import HONESTY
+from nodes.raft.invariants.steps import RaftState
 from tests.command_line import refused
 from tests.harness.report import stepped
 
@@ -163,7 +164,9 @@ def test_a_campaign_records_the_steps_of_its_failures_only(tmp_path, monkeypatch
 
 
 @pytest.mark.nightly
-def test_an_outage_shows_what_each_node_was_stuck_in(tmp_path):
+def test_an_outage_shows_what_each_node_was_stuck_in(tmp_path, monkeypatch):
+    # An invariant also notices this bug, and the report would open at its violation.
+    monkeypatch.setattr(RaftState, "__call__", lambda *_: None)
     steps = steps_in(stepped.reported(stepped.OUTAGE, tmp_path, steps=40))
     assert steps.is_outage
     key = [step for step in steps.steps if step.relevance == "key"]

@@ -41,7 +41,7 @@ def anomalies(spec):
     return set(signs(recording.results()))
 
 
-@pytest.mark.nightly
+@pytest.mark.nightly_except("5")
 @pytest.mark.parametrize(
     ("nodes", "runs"), [(4, sized(12, 400)), (5, sized(5, 100)), (7, sized(2, 100))], ids=["4", "5", "7"]
 )

@@ -95,7 +95,6 @@ def past(monkeypatch):
     return past
 
 
-@pytest.mark.nightly
 def test_raft_keeps_its_invariants_while_leaders_and_members_change(past):
     space = search_space(RunSpec(system="watched"))
     runs, valid, elections, commits, changes = sized(30, 3000), 0, 0, 0, 0
