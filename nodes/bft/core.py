@@ -478,7 +478,9 @@ class Tendermint(Rules):
         kept = decided.value in self.kept
         self._persist((Decided(replace(decided, batch=()) if kept else decided),), sync=False)
         self._trace("decide", decision(decided, self._proposer(decided.height, decided.round)))
-        self.pace.decided(self._now.monotonic_ns, full=len(decided.batch) >= self.config.batch_max)
+        is_full = len(decided.batch) >= self.config.batch_max
+        peers_ahead = sum(height > decided.height + 1 for height in self.reached.values())
+        self.pace.decided(self._now.monotonic_ns, full=is_full, lagging=peers_ahead > self.liars_max)
         latest_snapshot = self.ledger.certified[-1:]
         executed = self.ledger.add(decided)
         if self.ledger.certified[-1:] != latest_snapshot:

@@ -2,24 +2,40 @@
 
 from __future__ import annotations
 
+SAMPLES_MIN, TURNS = 16, 3
+"""the samples include this many turns of each proposer, so that one which is down does not pass for a single stall"""
+
 
 class Pace:
-    """The moving average time to decide a full batch. Samples are capped at twice that, to damp one stall."""
+    """The mean time to decide one of the latest full batches. The slowest is left out, as it may be a stall."""
 
-    __slots__ = ("_at_ns", "_mean_ns", "_was_full")
+    __slots__ = ("_at_ns", "_samples_max", "_samples_ns", "_was_full")
 
-    def __init__(self) -> None:
+    def __init__(self, members: int = 1) -> None:
         self._at_ns = 0
-        self._mean_ns = 0
+        self._samples_max = max(SAMPLES_MIN, TURNS * members)
+        self._samples_ns: list[int] = []
         self._was_full = False
 
-    def decided(self, now_ns: int, *, full: bool) -> None:
-        """Note that a batch was decided."""
-        if full and self._was_full:
-            took, mean = now_ns - self._at_ns, self._mean_ns
-            self._mean_ns = mean + (min(took, 2 * mean) - mean) // 8 if mean else took
+    def decided(self, now_ns: int, *, full: bool, lagging: bool = False) -> None:
+        """Note that a batch was decided.
+
+        A ``lagging`` member learns decisions faster than they were made, so it keeps the samples that it has. A batch
+        with room to spare removes the slowest sample, or past stalls would cause rejections in a much later burst.
+        """
+        samples = self._samples_ns
+        if not full and len(samples) > 1:
+            samples.remove(max(samples))
+        elif full and self._was_full and not (lagging and samples):
+            samples.append(now_ns - self._at_ns)
+            del samples[: -self._samples_max]
         self._at_ns, self._was_full = now_ns, full
 
     def batches(self, wait_ns: int) -> int | None:
-        """Estimate how many batches (at least 1) can be decided in ``wait_ns``; None before the first measurement."""
-        return max(1, wait_ns // self._mean_ns) if self._mean_ns > 0 else None
+        """Estimate how many batches (at least 1) can be decided in ``wait_ns``; None without a measurement.
+
+        No sample counts for more than ``wait_ns``, or a few long outages would outweigh all the others.
+        """
+        counted = sorted(self._samples_ns)[:-1] or self._samples_ns
+        total_ns = sum(min(sample_ns, wait_ns) for sample_ns in counted)
+        return wait_ns * len(counted) // total_ns if total_ns > 0 else None

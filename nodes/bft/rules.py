@@ -70,7 +70,7 @@ class Rules:
         self.liars_max = (len(node_ids) - 1) // 3
         self.ledger = self._new_ledger()
         self.pool = Pool(self.ledger.sessions, config.pool_max, config.large_bytes)
-        self.pace = Pace()
+        self.pace = Pace(len(self.members))
         self.backlog = Backlog()
         self.transfers = Transfers(
             self.liars_max, config.status_ms * MS, config.large_bytes, config.window_bytes

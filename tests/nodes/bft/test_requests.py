@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import accumulate
 
 import pytest
 
@@ -11,7 +12,7 @@ from harness.running.caller import DEFINITE
 from nodes.bft import pool, sessions
 from nodes.bft.config import BftConfig
 from nodes.bft.ledger import Ledger
-from nodes.bft.messages import Command, Requests
+from nodes.bft.messages import Command, Requests, Status
 from nodes.bft.pace import Pace
 from nodes.bft.sessions import NUMBERS, Sessions
 from nodes.bft.system import sign
@@ -131,8 +132,58 @@ def test_the_pace_of_a_chain_is_that_of_its_full_batches():
     pace.decided(200_000, full=True)
     assert pace.batches(1_000) == 10
     pace.decided(900_000, full=True)
-    assert pace.batches(1_000) == 8
+    assert pace.batches(1_000) == 10
     assert pace.batches(1) == 1
+
+
+@pytest.mark.parametrize(
+    ("intervals", "least", "most"),
+    [
+        pytest.param([100] * 6, 10, 30, id="lasting-slowdown"),
+        pytest.param([1, 1, 1, 197] * 4, 20, 30, id="dead-proposer"),
+        pytest.param([10**6], 1_000, 1_000, id="one-stall"),
+        pytest.param([10**6, 10**6], 10, 1_000, id="two-outages"),
+        pytest.param([100] * 50 + [1] * 16, 1_000, 1_000, id="recovery"),
+    ],
+)
+def test_the_pace_follows_a_change_of_speed(intervals, least, most):
+    assert least <= paced([1] * 100 + intervals).batches(1_000) <= most
+
+
+def paced(intervals, members=4):
+    pace = Pace(members)
+    for now_ns in accumulate(intervals):
+        pace.decided(now_ns, full=True)
+    return pace
+
+
+def test_a_dead_proposer_counts_in_a_large_cluster():
+    assert paced(([1] * 19 + [381]) * 5, members=20).batches(1_000) < 100
+
+
+def test_stalls_are_forgotten_once_the_load_ends():
+    pace = paced([10] * 20 + [900, 900])
+    assert pace.batches(500) < 20
+    for now_ns in range(3_000, 3_100):
+        pace.decided(now_ns, full=False)
+    assert pace.batches(500) == 50
+
+
+@pytest.mark.parametrize(("ahead", "is_kept"), [(("n1",), False), (("n1", "n2"), True)])
+def test_catching_up_does_not_change_the_pace(ahead, is_kept):
+    """One peer that claims to be ahead may be Byzantine."""
+    source, behind = Chain(batch_max=1), Chain(lost=lambda *_: True, batch_max=1)
+    for number in range(1, 7):
+        source.ask("c1", number, write(number))
+    core = behind.members["n0"].core
+    core.pace = paced([10**10] * 3)
+    core.pace.decided(0, full=False)
+    for peer in ahead:
+        behind.give("n0", Receive(peer, Status(100, 0, -1)))
+    for decided in source.members["n1"].core.ledger.decisions:
+        behind.give("n0", Receive("n1", decided))
+    assert core.ledger.height == 6
+    assert (core.pace.batches(10**11) == 10) == is_kept
 
 
 def test_what_is_known_of_a_clients_earlier_requests():
