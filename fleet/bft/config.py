@@ -13,6 +13,9 @@ from nodes.bft.transfers import LARGE_BYTES
 from nodes.description import Draws
 from nodes.unusual_settings import unusual
 
+FAST_CHUNK_CHARS = 400
+"""chunks with which a download outpaces the chain of a short run, as it must if peers keep little history"""
+
 
 class BoardConfig(BftConfig, frozen=True, forbid_unknown_fields=True):
     """Tendermint's settings, and the bounds on which block time rests."""
@@ -44,7 +47,10 @@ def small(draws: Draws, settings: Mapping[str, Any]) -> dict[str, Any]:
     sizes = unusual(
         draws, pool_max=(100,), batch_bytes=(2000,), window_bytes=(4000,), large_bytes=(LARGE_BYTES // 2,)
     )
-    return config.small_counts(draws, settings) | sizes
+    counts = config.small_counts(draws, settings)
+    if counts["snapshot_bytes"] < LARGE_BYTES:
+        counts["chunk_chars"] = max(counts["chunk_chars"], FAST_CHUNK_CHARS)
+    return counts | sizes
 
 
 def recovery_s(settings: Mapping[str, Any]) -> float:
