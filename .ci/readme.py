@@ -76,7 +76,7 @@ KNOWN: dict[str, Expected | str] = {
 
 BUILD = """set -ex
 echo 'services: {app: {image: "debian:bookworm-slim", command: sleep 900, init: true}}' >compose.yaml
-splitbrain test --env docker --nodes 3 --nemesis partition --time-limit 4 --interval 2
+splitbrain test --env docker --nodes 3 --nemesis partition --time-limit 12 --seed 1
 splitbrain test --system compose.yaml --time-limit 2
 for image in splitbrain-node splitbrain-system; do
   docker history --no-trunc $(docker images -q $image) | grep "$1"
