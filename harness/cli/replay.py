@@ -139,7 +139,8 @@ def _say_which_code(version: str | None, changed: Sequence[str]) -> None:
     if version is not None:
         say(f"the nodes run the recorded version instead of the working tree: {version}", "yellow")
     if changed:
-        say(f"files changed since that run: {', '.join(changed)}; the replay tests the new version", "yellow")
+        effect = "" if version else "; the replay tests the new version"
+        say(f"files changed since that run: {', '.join(changed)}{effect}", "yellow")
 
 
 def _debug(folder: Path, stop_at: str, *, is_plain: bool) -> int:
