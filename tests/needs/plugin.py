@@ -36,6 +36,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", "needs(*names): optional programs and privileges, from tests/needs/catalog.py"
     )
+    config.addinivalue_line("markers", "docker: added to the tests whose needs include the container engine")
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -58,6 +59,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     config.stash[SHARED] = shared = {}
     for item in items:
         needs = declared(item)
+        if "docker" in needs:
+            item.add_marker("docker")
         indices = item.callspec.indices if hasattr(item, "callspec") else {}
         for name, fixtures in item._fixtureinfo.name2fixturedefs.items():
             for fixture in fixtures:
