@@ -9,7 +9,6 @@ worker's result.
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -31,10 +30,10 @@ from harness.errors import INVALID, OK
 from nodes.daemon import Daemon, end, start
 
 MEMORY = "@modelcontextprotocol/server-memory@2026.8.31"
-PAGE = Path(__file__).parents[2] / "docs" / "mcp.md"
-"""The manual page from which the demo extracts its adapters for MCP servers."""
+ADAPTERS = Path(__file__).parents[2] / "examples" / "notes"
+"""the directory of the client files for MCP servers"""
 FOLDER = Path(DEFAULT_STORE) / "fleet-demo"
-"""where the demo keeps the client files, so that their runs can be repeated"""
+"""where the demo installs the third-party server"""
 RUN = "--env process --nodes 1 --concurrency 4 --rate 40 --time-limit 40 --op-timeout 14 --option init_timeout_s=60"
 """options of ``splitbrain test``; ``init_timeout_s`` is long because the servers of four agents may start slowly"""
 TASKS = 40
@@ -165,10 +164,8 @@ def work() -> bool:
 
 
 def check_server(name: str) -> int:
-    """Test an MCP server for lost writes with the adapter ``name`` from docs/mcp.md. Return the exit code."""
-    files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", PAGE.read_text(), re.DOTALL))
-    (FOLDER / name).write_text(files[name])
-    return splitbrain(["test", "--system", str(FOLDER / name), "--workload", "g-set", *RUN.split()])
+    """Test an MCP server for lost writes with the adapter ``name``. Return the exit code."""
+    return splitbrain(["test", "--system", str(ADAPTERS / name), "--workload", "g-set", *RUN.split()])
 
 
 def install() -> bool:
