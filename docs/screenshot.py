@@ -4,6 +4,7 @@ python docs/screenshot.py                        # all of them
 python docs/screenshot.py --gate-store STORE     # only the walkthrough's, from a gate that has run
 
 Another build may find another failing run, so compare docs/walkthrough.md with its new pictures.
+On a busy machine, the browser can photograph a sequence diagram before it is drawn.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,960"
 ONLY_STEPS = "<style>main > :not(#steps) { position: fixed; width: 90%; visibility: hidden }</style>"
-RUN_SIZE, CAMPAIGN_SIZE = "1280,994", "1100,542"
+RUN_SIZE, CAMPAIGN_SIZE = "1280,994", "1100,568"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (
