@@ -7,7 +7,8 @@ from typing import Any
 
 import msgspec
 
-PAGE_S = 1.0
+PAGE_S = 5.0
+"""includes opening a tunnel to the node, if its container engine is on another machine"""
 OF_EVERY_NODE = frozenset({"status", "node", "role", "leads", "why"})
 """the fields of /healthz that every system has"""
 

@@ -246,16 +246,12 @@ def test_a_cluster_to_play_with(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    def has_a_leader() -> bool:
-        command_line(["cluster", "status"])
-        return capsys.readouterr().out.split().count("leader") == 1
-
     del by_ssh
     monkeypatch.chdir(tmp_path)
     assert command_line(["cluster", "up", "--nodes", "3"]) == 0
     try:
         rows = [line.split() for line in capsys.readouterr().out.splitlines()[1:4]]
-        until(has_a_leader)  # one table can miss it, if its node is slow to respond
+        assert [row[2] for row in rows].count("leader") == 1
         assert all(row[-2].startswith("127.0.0.1:") for row in rows)
         assert command_line(["cluster", "inject", "kill:n0"]) == 0
         assert capsys.readouterr().out.count("running") == 2
