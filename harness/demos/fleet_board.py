@@ -71,11 +71,16 @@ class Scenario:
                 "--",
                 "sh",
                 "-c",
-                "sleep 1; echo $FLEET_TOKEN",
+                'touch "$0"; sleep 1; rm "$0"; echo $FLEET_TOKEN',
+                str(self._busy_file(name)),
             ),
         ]
         own = {"PYTHONPATH": str(Path(__file__).parents[2]), FLEET_VARIABLE: str(self.local.root)}
         return start(command, self.local.root / f"{name}.log", {**os.environ, **own})
+
+    def _busy_file(self, name: str) -> Path:
+        """Return the file that exists while a worker's command runs."""
+        return self.local.root / f"{name}.busy"
 
     def add_tasks(self) -> None:
         """Add tasks. Every third one can begin only after two earlier ones are done."""
@@ -103,7 +108,9 @@ class Scenario:
 
     def _freeze(self, _: Overview) -> bool:
         os.kill(self.workers["w2"].pid, signal.SIGSTOP)
-        self.frozen = self._task_of(fetch_overview(self.fleet, {}), "w2")
+        # The board also lists a task whose claim has not reached the worker, or whose result is on its way.
+        is_busy = self._busy_file("w2").exists()
+        self.frozen = self._task_of(fetch_overview(self.fleet, {}), "w2") if is_busy else ""
         # The demo needs worker w2 paused in the middle of a task. If it was idle, resume it and retry later.
         if self.frozen:
             say(f"   pausing w2 while it works on {self.frozen}")
@@ -165,7 +172,8 @@ def work() -> bool:
 
 def check_server(name: str) -> int:
     """Test an MCP server for lost writes with the adapter ``name``. Return the exit code."""
-    return splitbrain(["test", "--system", str(ADAPTERS / name), "--workload", "g-set", *RUN.split()])
+    adapter = os.path.relpath(ADAPTERS / name)  # the run's directory is named after it
+    return splitbrain(["test", "--system", adapter, "--workload", "g-set", *RUN.split()])
 
 
 def install() -> bool:
