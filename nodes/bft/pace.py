@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-SAMPLES_MIN, TURNS = 16, 3
+SAMPLES_MIN = 16
+TURNS = 3
 """the samples include this many turns of each proposer, so that one which is down does not pass for a single stall"""
 
 
@@ -20,7 +21,7 @@ class Pace:
     def decided(self, now_ns: int, *, full: bool, lagging: bool = False) -> None:
         """Note that a batch was decided.
 
-        A ``lagging`` member learns decisions faster than they were made, so it keeps the samples that it has. A batch
+        A ``lagging`` member learns decisions faster than they were made, so it takes only a first sample. A batch
         with room to spare removes the slowest sample, or past stalls would cause rejections in a much later burst.
         """
         samples = self._samples_ns
