@@ -43,30 +43,17 @@ runtime: $(RUNTIME)
 tools: $(TOOLS)
 setup: $(STAMP)
 
-# The part of requirements.lock that Splitbrain needs in order to run. If a name is missing, pip fails and names it.
-RUNTIME_PACKAGES := annotated-doc annotated-types bcrypt certifi cffi charset-normalizer coverage cryptography \
-  detect-secrets docker idna invoke jinja2 markdown-it-py markupsafe mdurl msgspec numpy paramiko \
-  psutil pycparser pydantic pydantic-core pygments pynacl pyyaml requests rich setuptools shellingham \
-  typer typing-extensions typing-inspection urllib3
-
-# pip uses one core, so another writes our bytecode meanwhile.
 $(RUNTIME): requirements.lock pyproject.toml
 	@echo "installing Splitbrain and its dependencies in $(VENV)"
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
-	  || { echo "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"; exit 1; }
-	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) \
-	  || { echo "cannot create a virtual environment: install your system's python3-venv"; exit 1; }
-	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip >/dev/null # uv installs no pip
-	@awk -F== '/^[^ ]/ { wanted = index(" $(RUNTIME_PACKAGES) ", " " $$1 " ") } wanted' requirements.lock >$@.lock
-	@$(BIN)/python -m compileall -qq checkers harness nemeses nodes workloads & \
-	  $(INSTALL) --require-hashes -r $@.lock; status=$$?; wait; exit $$status
-	@SPLITBRAIN_PURE=1 $(INSTALL) --no-index --no-build-isolation -e .
+	@sh .ci/runtime.sh '$(PYTHON)' $(VENV)
 	@touch $@
 
 # Bytecode is written for the first stage's packages. Most modules of the tools are never imported.
 $(TOOLS): $(RUNTIME)
 	@echo "installing the development tools"
-	@$(BIN)/python -m compileall -qq -j0 -x 'site-packages/.*/tests/' $(VENV)/lib || true
+	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip --default-pip >/dev/null
+	@$(BIN)/python -m compileall -qq -j0 -x 'site-packages/.*/tests/' $(VENV)/lib \
+	  checkers harness nemeses nodes workloads || true
 	@$(INSTALL) --require-hashes -r requirements.lock
 	@touch $@
 

@@ -40,7 +40,7 @@ PLANTED = "planted-bug"
 SEEDS_MAX = 60
 """The maximum number of seeds tried to expose the planted bug, which only shows with the right timing."""
 SEED_BOUND = 1 << 63
-TRIES_MAX = 300
+TRIES_MAX = 100
 """how many runs may be tried to shrink the failing run of the broken build"""
 
 FAULTS = ["partition", "kill", "pause"]
