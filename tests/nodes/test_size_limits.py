@@ -32,6 +32,8 @@ REQUEST_MAX = 8 * MIB
 RELAYED_MAX = 32 * MIB - KIB
 CLIENT = "c1"
 SIZES = {"raft": 3, "gossip": 3, "bft": 4}
+LONG_TIMEOUTS = ("--config", '{"election_ms_min": 8000, "election_ms_max": 12000}')
+"""A busy machine can take seconds to pass on and sync the largest request, and Raft's other timeouts follow these."""
 
 
 @pytest.fixture
@@ -42,7 +44,7 @@ def start(tmp_path):
         def started(system, size, *flags):
             ports = {f"n{i}": port for i, port in enumerate(free_ports(size))}
             book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
-            config = STEADY if system == "raft" and size > 1 else ()
+            config = LONG_TIMEOUTS if system == "raft" and size > 1 else ()
             nodes = [Node(name, tmp_path, book, *config, *flags, system=system) for name in ports]
             for node in nodes:
                 stack.callback(node.process.wait)
