@@ -26,19 +26,20 @@ locked() {
 
 $python -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
   || fail "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"
+is_new=false
 if [ ! -x "$venv/bin/python" ]; then
   { $python -c 'import ensurepip' 2>/dev/null && $python -m venv --without-pip "$venv"; } \
     || fail "cannot create a virtual environment: install your system's python3-venv"
+  is_new=true
 fi
 
-# Installing pip takes seconds, so it is left to the next stage if PYTHON's own pip can do this one.
-installer="$venv/bin/python -m pip"
-if ! $installer --version >/dev/null 2>&1; then
-  if $python -m pip --help 2>/dev/null | grep -q -e '--python '; then
-    installer="$python -m pip --python $venv/bin/python"
-  else
-    "$venv/bin/python" -m ensurepip --default-pip >/dev/null
-  fi
+# Installing pip takes seconds, so that is left to the next stage if PYTHON has one. An existing environment may be of
+# a newer Python than that pip can run on.
+if $is_new && $python -m pip --help 2>/dev/null | grep -q -e '--python '; then
+  installer="$python -m pip --python $venv/bin/python"
+else
+  installer="$venv/bin/python -m pip"
+  $installer --version >/dev/null 2>&1 || "$venv/bin/python" -m ensurepip --default-pip >/dev/null
 fi
 pip() { $installer --quiet --disable-pip-version-check "$@"; }
 
