@@ -153,7 +153,7 @@ class Disturbances:
         found = []
         for fault in self.faults():
             is_elsewhere = among is not None and fault.permanent and away([fault]).isdisjoint(among)
-            found.append((fault.since, span(fault, 0 if is_elsewhere else end)[1]))
+            found.append(widest_span(fault, 0 if is_elsewhere else end))
         return joined(found)
 
 
@@ -172,6 +172,11 @@ def span(fault: Fault, end: int) -> tuple[int, int]:
     """Return when an applied fault was active, in ns. A fault that was never healed lasts until ``end``."""
     assert fault.start is not None
     return fault.start.time, fault.stop.time if fault.stop is not None else max(end, fault.start.time)
+
+
+def widest_span(fault: Fault, end: int) -> tuple[int, int]:
+    """Return when a fault may have acted: ``span`` and the injection, which can take seconds on real nodes."""
+    return fault.since, span(fault, end)[1]
 
 
 def number(options: Mapping[str, Any], name: str, default: float) -> float:

@@ -19,7 +19,7 @@ from checkers.formatting import seconds
 from checkers.honest_trace import liars
 from checkers.record import TraceEvent
 from checkers.result import Result
-from checkers.stepwise import integer, number, span
+from checkers.stepwise import integer, number, widest_span
 
 
 class BftProgress(HonestChecker):
@@ -74,7 +74,7 @@ class BftProgress(HonestChecker):
         # Nodes that stay away delay a decision no more than Byzantine ones, if the cluster tolerates them all.
         faulty = away(faults).union(self.liars, liars(self.disturbances.ops))
         until = 0 if 3 * len(faulty) < members else self._last
-        disturbed = [span(fault, until if fault.permanent else self._last) for fault in faults]
+        disturbed = [widest_span(fault, until if fault.permanent else self._last) for fault in faults]
         longest = 0
         for height, entered in sorted(self._entered.items()):
             # fault-free period (identified by the number of earlier faults) -> the rounds entered during it

@@ -38,7 +38,7 @@ from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, Tolerated, partly_checked
 from checkers.scope import tolerating
-from checkers.stepwise import KEPT_MAX, SECOND, FaultAware, names, span
+from checkers.stepwise import KEPT_MAX, SECOND, FaultAware, names, widest_span
 
 STARTUP_S = 10.0
 PANICS_MAX = 3
@@ -280,7 +280,7 @@ class Startup(FaultAware):
 
     def _was_hindered(self, life: _Life) -> bool:
         """Return whether the node exited while it tried to join the cluster during some other fault."""
-        spans = (span(f, life.time) for f in self._nemesis.faults() if f.family != "membership")
+        spans = (widest_span(f, life.time) for f in self._nemesis.faults() if f.family != "membership")
         return life.joined_at is not None and any(a <= life.time and b >= life.joined_at for a, b in spans)
 
     def _judged(self, node: str, since: int, *, calm: bool) -> Anomaly | None:

@@ -32,7 +32,7 @@ from checkers.honest_trace import LYING
 from checkers.liveness.quorums import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span
+from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span, widest_span
 
 PATIENCE_S = 2.0
 CANDIDACIES_MAX = 3
@@ -463,7 +463,7 @@ class Leadership(Stepwise):
     ) -> Iterator[tuple[int, int]]:
         """Yield the parts of an interval in which no fault with an effect in ``takes`` hit ``node``, or any node."""
         for start, stop in sorted(
-            span(fault, self._end)
+            widest_span(fault, self._end)
             for fault in self._nemesis.faults()
             if not takes.isdisjoint(fault.takes) and (node is None or node in fault.targets)
         ):

@@ -6,7 +6,7 @@ import pytest
 
 from checkers.byzantine.rounds import BftProgress
 from tests.checkers.histories import History, excused
-from tests.checkers.traces import Event, judge
+from tests.checkers.traces import MS, Event, judge
 
 KEYS = {f"n{n}": f"{n:064x}" for n in range(4)}
 SLOW: list[Event] = [
@@ -32,3 +32,11 @@ def test_a_fault_excuses_only_the_rounds_that_began_during_it(healed_ms, verdict
     run.nemesis("link", {"fault": 0, "phase": "stop"}, at_ms=healed_ms)
     result = judge(BftProgress(), *SLOW, ops=run.ops, rounds_max=3)
     assert (result.verdict, excused(result)) == (verdict, counts)
+
+
+@pytest.mark.parametrize(("since_ms", "verdict"), [(1000, "valid"), (1005, "invalid")])
+def test_a_fault_counts_from_when_its_injection_began(since_ms, verdict) -> None:
+    run = History()
+    run.nemesis("link", {"fault": 0, "phase": "start", "targets": ["n3"], "since": since_ms * MS}, at_ms=2000)
+    run.nemesis("link", {"fault": 0, "phase": "stop"}, at_ms=3000)
+    assert judge(BftProgress(), *SLOW, ops=run.ops, rounds_max=3).verdict == verdict

@@ -322,6 +322,15 @@ def test_a_pause_excuses_a_deposed_leader_only_while_it_lasts(until_ms, found) -
     assert types(run(Leadership(), taking("motion", "n0", 1000, 3000), *events, patience_s=1)) == found
 
 
+@pytest.mark.parametrize(("since_ms", "found"), [(1000, []), (4000, ["clinging-leader"])])
+def test_a_leader_may_be_dead_while_its_crash_is_still_being_injected(since_ms, found) -> None:
+    ops = taking("life", "n0", 5100, 6000)
+    ops[0].value["since"] = since_ms * MS
+    events = [leads("n0"), ("n1", "role", {"role": "leader", "term": 2}, 1500)]
+    events += [("n1", "commit", {"entry_term": 2}, 1600), ("n0", "power_lost", {}, 5000)]
+    assert types(run(Leadership(), ops, *events, patience_s=1)) == found
+
+
 @pytest.mark.parametrize(("served_until", "found"), [(3400, []), (3800, ["isolated-leader"])])
 def test_a_clock_fault_excuses_an_isolated_leader_only_until_its_lease_runs_out(served_until, found) -> None:
     isolation = fault("partition", ["n0"], groups=[["n0"], ["n1", "n2"]])

@@ -104,6 +104,17 @@ def test_a_new_node_may_exit_if_a_fault_hinders_its_joining(joining, family, sto
     assert types(judge(Startup(), started("n3", 10), exited, ops=h.ops)) == found
 
 
+@pytest.mark.parametrize(("since_ms", "is_excused"), [(15, True), (25, False)])
+def test_a_fault_may_hinder_joining_while_it_is_being_injected(since_ms, is_excused) -> None:
+    h = History()
+    h.nemesis(
+        "partition", {"fault": 0, "phase": "start", "targets": ["n3"], "since": since_ms * 10**6}, at_ms=30
+    )
+    h.nemesis("partition", {"fault": 0, "phase": "stop", "targets": ["n3"]}, at_ms=40)
+    exited = ("n3", "panic", {"why": "no peers", "joining": True}, 20)
+    assert (types(judge(Startup(), started("n3", 10), exited, ops=h.ops)) == []) == is_excused
+
+
 @pytest.mark.parametrize(("since", "found"), [(15, []), (26, ["panic-loop"]), (None, ["panic-loop"])])
 def test_a_panic_while_a_disk_is_being_put_at_fault_is_excused(since: int | None, found: list[str]) -> None:
     """The fault is recorded at its end, but it counts from its beginning, also online."""
