@@ -156,7 +156,10 @@ def test_an_unsupported_fault_is_rejected(cell: Cell, place: dict[str, Any]) -> 
 def test_a_memory_limit_ends_a_growing_node_and_heals(
     cell: Cell, place: dict[str, Any], tmp_path: Path
 ) -> None:
-    spec = replace(cell.spec(seed=1, **place), nemesis=["resource:memory"], rate=200)
+    # A fault must last until the node has used up its free heap, even if a busy machine sends few requests.
+    spec = replace(
+        cell.spec(seed=1, **place), nemesis=["resource:memory"], rate=200, time_limit=15, interval=5
+    )
     outcome = execute(spec, tmp_path / "run", report=False)
     assert effective(outcome, cell)
     assert outcome.verdict == "valid"
