@@ -49,8 +49,8 @@ def start(tmp_path):
             for node in nodes:
                 stack.callback(node.process.wait)
                 stack.callback(node.process.kill)
-            for node in nodes:
-                until(lambda node=node: ask(system, node, write(0))["type"] == "write_ok")
+            for node in nodes:  # with a key of its own, because in gossip it could win over a test's write
+                until(lambda node=node: ask(system, node, write(0, "ready"))["type"] == "write_ok")
             first = leader(nodes) if system == "raft" else nodes[0]
             return sorted(nodes, key=lambda node: node is not first)
 
