@@ -8,10 +8,11 @@ from typing import Any
 
 import msgspec
 
+import checkers.faults
 from checkers.columns import NIL, History
 from checkers.result import Result, merge
 from harness.diagnosis import prose, untimed
-from harness.diagnosis.operations import Operations, last_time
+from harness.diagnosis.operations import Operations, last_time, of_nemesis
 from harness.diagnosis.step_list import count_faults
 from harness.storage import run_reader
 from harness.storage.experiments import Experiments, read_experiments
@@ -73,7 +74,7 @@ class Case(msgspec.Struct, kw_only=True):
     @property
     def size(self) -> str:
         """Return the run's size, as in ``3 operations, 2 nodes and no faults``."""
-        faults = sum(map(count_faults, self.schedule))
+        faults = self._count_injected()
         spares = f" (plus {self.spares} that may join)" if self.spares else ""
         return prose.listing(
             [
@@ -81,6 +82,15 @@ class Case(msgspec.Struct, kw_only=True):
                 prose.count(len(self.nodes), "node") + spares,
                 prose.count(faults, "fault") if faults else "no faults",
             ]
+        )
+
+    def _count_injected(self) -> int:
+        """Return how many faults began. If a script's steps were not recorded, its planned ones count."""
+        planned = dict(enumerate(self.schedule))
+        return sum(
+            count_faults(fault.evidence or planned.get(fault.number, {}))
+            for fault in checkers.faults.faults(of_nemesis(self.history))
+            if fault.start is not None
         )
 
     @property

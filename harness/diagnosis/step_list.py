@@ -33,9 +33,12 @@ class FaultStep(NamedTuple):
         return [*outward, *inward]
 
 
-def count_faults(planned: Mapping[str, Any]) -> int:
-    """Return how many faults an entry of a schedule stands for. Most written steps only send a request or wait."""
-    steps = planned.get("steps")
+def count_faults(entry: Mapping[str, Any]) -> int:
+    """Return how many faults an entry of a schedule, or its evidence, stands for.
+
+    Most written steps only send a request or wait.
+    """
+    steps = entry.get("steps")
     if not isinstance(steps, list):
         return 1
     return sum(_phrase(Step(at_us=0, do=mapping(step).get("do", "run"))) is not None for step in steps)

@@ -62,7 +62,7 @@ class Audit:
         return wrong + [claim for claim, holds in self._claims(told) if not holds]
 
     def unsupported_size(self, size: str) -> list[str]:
-        """Check the size of a minimized run, whose planned faults all began."""
+        """Check the size of a minimized run."""
         operations = sum(op["type"] == "invoke" for op in self.history)
         stated = re.fullmatch(
             r"(\d+) operations? .* (\d+) faults?", size.replace(",", "").replace("no f", "0 f")

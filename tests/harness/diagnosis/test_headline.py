@@ -208,10 +208,12 @@ def test_the_size_of_a_run_counts_its_spares(tmp_path):
     assert "2 nodes (plus 1 " in run_report(tmp_path).read_text("utf-8")
 
 
-def test_the_size_of_a_failing_run_counts_the_faults_of_its_schedule(tmp_path):
+def test_the_size_of_a_failing_run_counts_the_faults_that_were_injected(tmp_path):
     run = Run()
+    kill(run, 0, 100 * MS)
+    kill(run, 1, 500 * MS)
     run.write(tmp_path, invalid("mine", Anomaly("odd", run.does(1 * S, 2 * S, "n0", "read", None, 1))))
-    (tmp_path / "schedule.yaml").write_text("faults: [{family: kill}, {family: pause}]")
+    (tmp_path / "schedule.yaml").write_text("faults: [{family: kill}, {family: kill}, {family: pause}]")
     assert mentions(_of_failure(tmp_path).diagnosis, "failing run", "2 faults")
 
 

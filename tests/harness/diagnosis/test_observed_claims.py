@@ -66,6 +66,20 @@ def test_a_script_counts_as_the_faults_that_it_injects(tmp_path, actions, count)
     assert len(payload(page)["faults"]) == count
 
 
+@pytest.mark.parametrize(("recorded", "size"), [(0, "no faults"), (2, "2 faults"), (None, "3 faults")])
+def test_the_size_of_a_run_omits_skipped_steps_and_faults_that_never_began(tmp_path, recorded, size):
+    steps = [{"at_us": 1000, "do": "kill", "node": node} for node in NODES]
+    run = Run()
+    rounds = {"targets": NODES, "detail": {"shape": "rounds"}}
+    run.fault(0, S, "start", "step", **rounds)
+    if recorded is not None:
+        run.fault(0, 2 * S, "stop", "step", **rounds, evidence={"bit": True, "steps": steps[:recorded]})
+    run.fault(1, 2 * S, "unfired", "pause")
+    odd(run, tmp_path)
+    schedule = [{"family": "step", "steps": steps}, {"family": "pause"}, {"family": "kill"}]
+    assert replace(of_run(run_reader.read(tmp_path)), schedule=schedule).size.endswith(size)
+
+
 def test_a_violation_is_on_its_own_step_of_an_instant_and_its_invariant_leads(tmp_path):
     run = Run()
     elected = run.event(S, "n0", "role", role="leader", term=1)
