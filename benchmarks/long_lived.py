@@ -1,7 +1,7 @@
 """How three Raft members over TCP serve their users after long use.
 
     python benchmarks/long_lived.py writes [--count 1000000] [--tree FOLDER]
-    python benchmarks/long_lived.py state [--megabytes 500]
+    python benchmarks/long_lived.py state [--megabytes 500] [--tree FOLDER]
 
 ``writes``: so many writes of 100 bytes to 1,000 keys; then the disk and memory of each member, and how long all of
 them take to serve again after a restart. ``--tree`` has the members of another version of the project.
@@ -202,10 +202,10 @@ def measure_writes(count: int, tree: Path) -> None:
         print(f"served again {time.perf_counter() - begun:.1f} s after a restart of all")
 
 
-def measure_state(megabytes: int) -> None:
+def measure_state(megabytes: int, tree: Path) -> None:
     size = 10_000
     keys = megabytes * 1_000_000 // size
-    with members(Path.cwd()) as cluster:
+    with members(tree) as cluster:
         first = leader(cluster.metrics)
         port, gone = cluster.clients[first], (first + 1) % NODES
         write(port, keys, size, for_seconds(2))  # members that know of one another take snapshots
@@ -261,7 +261,7 @@ def main() -> None:
     if given.what == "writes":
         measure_writes(given.count, given.tree.resolve())
     elif given.what == "state":
-        measure_state(given.megabytes)
+        measure_state(given.megabytes, given.tree.resolve())
     else:
         probe(given.port, given.pid)
 
