@@ -1,0 +1,49 @@
+"""``nodes/NODE/used.json``: the programs, libraries and scripts that a real node ran, or its image."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from harness.storage.store import write_atomic
+
+USED_FILE = "used.json"
+
+
+class Used(msgspec.Struct):
+    """What a node ran in one version."""
+
+    version: str = ""
+    """``old`` or ``new`` in a run with upgrades; otherwise empty"""
+    image: str = ""
+    """the id of the image, for a container or a Compose service"""
+    files: dict[str, str] = {}
+    """absolute path, with links resolved -> the SHA-256 of the content"""
+    is_traced: bool = False
+    """whether ``files`` also has every file that the node's processes executed or opened for reading"""
+
+
+class _Stored(msgspec.Struct):
+    format: Literal[1]
+    used: list[Used]
+
+
+def write_used(folder: Path, used: Sequence[Used]) -> None:
+    """Store a node's record in its ``folder``."""
+    # Unlike msgspec, the module json preserves paths that are not UTF-8.
+    text = json.dumps(msgspec.to_builtins(_Stored(1, list(used))), indent=1)
+    write_atomic(folder / USED_FILE, text.encode())
+
+
+def read_used(run: Path) -> dict[str, list[Used]]:
+    """Return an entry for each version that each node ran. Simulated runs and those before 0.8.0 have none."""
+    found = {}
+    for path in sorted(run.glob(f"nodes/*/{USED_FILE}")):
+        with suppress(OSError, ValueError, RecursionError):
+            found[path.parent.name] = msgspec.convert(json.loads(path.read_bytes()), _Stored).used
+    return found
