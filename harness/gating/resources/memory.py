@@ -76,7 +76,7 @@ def attributes(value: object) -> dict[str, Any]:
     if isinstance(value, FunctionType):
         return {}
     slots = {name: getattr(value, name, None) for name in _slots(type(value).__mro__)}
-    return slots | vars(value) if type(value).__dictoffset__ else slots
+    return slots | getattr(value, "__dict__", {}) if type(value).__dictoffset__ else slots
 
 
 @cache
