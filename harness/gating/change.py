@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness.errors import UsageError, one_line
 from harness.gating.edits import TOP_LEVEL, Edit, edits
-from harness.planning import versions
+from harness.planning import requirements, versions
 from harness.storage.provenance import PACKAGES
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
@@ -63,6 +63,17 @@ class Change:
         pairs = ((self.old(file), file) for file in sorted(self.sources))
         return [new for old, new in pairs if not (old.is_file() and filecmp.cmp(old, new, shallow=False))]
 
+    @cached_property
+    def _requirement_files(self) -> set[Path]:
+        """The files, also deleted ones, that list a project's requirements and now list others."""
+        earlier = (self.root / file.relative_to(self.tree) for file in self.tree.rglob("*"))
+        listing = filter(requirements.is_list, {*self.sources, *earlier})
+        return {file for file in listing if self._has_other_requirements(file)}
+
+    def _has_other_requirements(self, file: Path) -> bool:
+        after = file.read_bytes() if file.is_file() else b""
+        return requirements.stated_in(file, self.before(file)) != requirements.stated_in(file, after)
+
     def old(self, file: Path) -> Path:
         """Return the base's counterpart of a file of the working tree, which may not exist."""
         return self.renamed.get(file) or self.tree / file.relative_to(self.root)
@@ -73,7 +84,7 @@ class Change:
         return old.read_bytes() if old.is_file() else b""
 
     def edits(self, files: Iterable[Path]) -> list[Edit]:
-        """Return the edits to these files. A file that is no Python source has one, without lines."""
+        """Return the edits to these files. Data and requirements count as one edit without lines."""
         found = []
         for file in sorted(files):
             before, after = self.before(file), file.read_bytes() if file.is_file() else b""
@@ -81,8 +92,10 @@ class Change:
                 continue
             if not before and file not in self.renamed and versions.is_ignored(self.root, file):
                 continue  # a generated module, which both versions share
+            is_requirement = self._has_other_requirements(file)
+            if is_requirement or file.suffix != ".py":
+                found.append(Edit(str(file), TOP_LEVEL, (), (), is_requirement=is_requirement))
             if file.suffix != ".py":
-                found.append(Edit(str(file), TOP_LEVEL, (), ()))
                 continue
             try:
                 found += edits(str(file), before, after)
@@ -97,10 +110,12 @@ class Change:
 
         These are the modules that it imports, directly or not. For a user's protocol they are also its whole package,
         the repository's modules that this process has loaded, and the modules and data files that any of these name.
+        Lists of requirements are included if those have changed.
         """
         top, package = package_of(source)
+        required = self._requirement_files if self._has(source) else set()
         if top == ROOT and package:
-            return self._closure([source], (top,), by_name=False)
+            return required | self._closure([source], (top,), by_name=False)
         loaded = (getattr(module, "__file__", None) for module in list(sys.modules.values()))
         found = [source, *(Path(file).resolve() for file in loaded if isinstance(file, str))]
         if package:
@@ -114,7 +129,9 @@ class Change:
         needed = self._closure(found, tuple(dict.fromkeys(places)), by_name=True)
         # The base has no counterpart of a file that git ignores, such as machine code.
         known = set(_files_below(self.root, self.root))
-        return {file for file in needed if file.suffix == ".py" or file in known or self.before(file)}
+        return required | {
+            file for file in needed if file.suffix == ".py" or file in known or self.before(file)
+        }
 
     def _closure(self, files: Iterable[Path], places: tuple[Path, ...], *, by_name: bool) -> set[Path]:
         """Return the files with all that they need. ``by_name`` includes what strings name, but none of our own."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from collections import Counter
 from collections.abc import Iterator
 from copy import copy
 from difflib import SequenceMatcher
@@ -37,6 +38,8 @@ class Edit(msgspec.Struct, frozen=True):
     """the same for each statement that now stands next to deleted ones"""
     is_new: bool = False
     is_deleted: bool = False
+    is_requirement: bool = False
+    """whether the file asks for other libraries. Both versions use those that are installed"""
 
     @property
     def statements(self) -> list[tuple[int, int]]:
@@ -44,8 +47,15 @@ class Edit(msgspec.Struct, frozen=True):
 
 
 def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
-    """Return the functions that differ between two versions of ``file``. Raises SyntaxError and ValueError."""
+    """Return the functions that differ between two versions of ``file``. Raises SyntaxError and ValueError.
+
+    A function that has moved is an edit at ``TOP_LEVEL``. One that was added, renamed or deleted is not.
+    """
     old, new = by_function(before, file), by_function(after, file)
+    counts = [Counter(name for name, _, _ in _outline(source, file)) for source in (before, after)]
+    kept = {name for name, _ in counts[0].items() & counts[1].items()} | {TOP_LEVEL}
+    old = old | {TOP_LEVEL: [one for name, one, _ in _outline(before, file) if name in kept]}
+    new = new | {TOP_LEVEL: [one for name, one, _ in _outline(after, file) if name in kept]}
     found = []
     for name in dict.fromkeys((*new, *old)):
         was, now = old.get(name, []), new.get(name, [])
@@ -57,7 +67,7 @@ def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
                 gaps += now[start : start + 1] or now[-1:]
             elif action != "equal":
                 changed += now[start:stop]
-        if changed or gaps or name not in new:
+        if changed or len(was) != len(now):
             found.append(Edit(file, name, _lines(changed), _lines(gaps), name not in old, name not in new))
     return found
 
@@ -70,19 +80,27 @@ def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
 def by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
     """Return the statements of each function, and those at ``TOP_LEVEL``."""
     found: dict[str, list[Statement]] = {TOP_LEVEL: []}
+    for name, statement, node in _outline(source, file):
+        found.setdefault(name, []).extend(_flattened(node, "") if name else [statement])
+    return found
 
-    def visit(scope: ast.AST, prefix: str, position: str) -> None:
+
+@lru_cache(maxsize=8)
+def _outline(source: bytes, file: str) -> list[tuple[str, Statement, ast.AST]]:
+    """Return what runs on import, in order. A definition has its function's name, and all else ``TOP_LEVEL``."""
+
+    def visit(scope: ast.AST, prefix: str, position: str) -> Iterator[tuple[str, Statement, ast.AST]]:
         for block in BLOCKS:
+            place = f"{prefix}{position}{block}."
             for node in getattr(scope, block, ()):
                 if isinstance(node, Function):
-                    found.setdefault(prefix + node.name, []).extend(_flattened(node, ""))
+                    yield prefix + node.name, Statement(node.lineno, node.lineno, place + node.name), node
                 elif not is_docstring(node):
-                    found[TOP_LEVEL].append(_header(node, f"{prefix}{position}{block}."))
-                    is_class = isinstance(node, ast.ClassDef)
-                    visit(node, f"{prefix}{node.name}." if is_class else prefix, f"{position}{block}.")
+                    yield TOP_LEVEL, _header(node, place), node
+                    inner = f"{prefix}{node.name}." if isinstance(node, ast.ClassDef) else prefix
+                    yield from visit(node, inner, f"{position}{block}.")
 
-    visit(ast.parse(source, file), "", "")
-    return found
+    return list(visit(ast.parse(source, file), "", ""))
 
 
 def _flattened(node: ast.AST, position: str) -> Iterator[Statement]:

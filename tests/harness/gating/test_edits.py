@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from textwrap import dedent
+from textwrap import dedent, indent
 
 import pytest
 
@@ -149,3 +149,26 @@ def test_an_unexecuted_line_is_a_warning_unless_tests_are_required():
     assert [(place.first, place.last) for place in answer.findings[0].places] == [(7, 7)]
     assert untested.answer(changed, executed, required=True).verdict == "invalid"
     assert untested.answer(changed, {*executed, ("core.py", 7)}, required=True).verdict == "valid"
+
+
+STORE, LOAD, SERVE = "def store():\n    pass\n", "def load():\n    pass\n", "serve()\n"
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (STORE + SERVE, SERVE + STORE),
+        (f"@route\n{STORE}@route\n{LOAD}", f"@route\n{LOAD}@route\n{STORE}"),
+        (f"if DEBUG:\n    serve()\n{indent(STORE, '    ')}", f"if DEBUG:\n    serve()\n{STORE}"),
+        (SERVE, ""),
+    ],
+)
+def test_what_runs_on_import_has_changed(before, after):
+    assert [edit.function for edit in edits("kv.py", before.encode(), after.encode())] == [TOP_LEVEL]
+
+
+@pytest.mark.parametrize("after", [LOAD + STORE + SERVE, LOAD + SERVE, SERVE, STORE + STORE + SERVE])
+def test_a_new_or_deleted_definition_moves_nothing(after):
+    changed = edits("kv.py", (STORE + SERVE).encode(), after.encode())
+    assert changed
+    assert TOP_LEVEL not in {edit.function for edit in changed}
