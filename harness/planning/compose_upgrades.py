@@ -22,6 +22,8 @@ from nemeses.types import upgrade
 
 GENERATED = re.compile(r"\.git|__pycache__|\.\w+_cache|\.hypothesis")
 """directories that appear when tests run, and that a project may not have told git to ignore"""
+NOT_IGNORED = ("-z", "--cached", "--others", "--exclude-standard")
+"""the flags of ``git ls-files`` for the files that git tracks or would add"""
 
 _latest: dict[str, Upgrade] = {}
 """version -> its latest comparison with a project, because planning asks for it often"""
@@ -45,7 +47,7 @@ def differences(project: Project, version: str) -> Upgrade:
     with as_usage_error(UsageError, f"upgrade_from: {name}: "):
         main = _old_file(file, version)
         trees = Trees.around(main.parent, file.parent)
-        return upgrade_to(project, main, trees, partial(_source_files, trees))
+        return upgrade_to(project, main, trees, partial(_source_files, trees), partial(_withheld, trees))
 
 
 def compared(project: Project, version: str) -> Upgrade:
@@ -81,6 +83,16 @@ def _source_files(trees: Trees, path: Path) -> Iterator[Path]:
             yield file
 
 
+def _withheld(trees: Trees, directory: Path) -> list[Path]:
+    """Return the files in a directory of the working tree that git does not ignore; none outside a repository."""
+    if not directory.is_relative_to(trees.new):
+        return []
+    with suppress(UsageError):
+        listed = versions.git(directory, "ls-files", *NOT_IGNORED, "--", ":(glob)*")
+        return [directory / name for name in listed.split("\0") if name]
+    return []
+
+
 def is_generated_directory(directory: Path) -> bool:
     """Return whether a directory is a cache, a virtual environment or a store of runs."""
     marks = ("pyvenv.cfg", "*/????????T??????Z-*")
@@ -96,8 +108,9 @@ def _not_ignored(path: Path) -> list[Path]:
     """Return the files at or below a path that git tracks or would add; all files, outside a repository."""
     with suppress(UsageError):
         directory = path if os.path.isdir(path) else path.parent  # noqa: PTH112 (never raises)
-        flags = ("-z", "--cached", "--others", "--exclude-standard")
-        listed = versions.git(directory, "--literal-pathspecs", "ls-files", *flags, "--", str(path.resolve()))
+        listed = versions.git(
+            directory, "--literal-pathspecs", "ls-files", *NOT_IGNORED, "--", str(path.resolve())
+        )
         entries = (directory / name for name in listed.split("\0") if name)
         # A submodule is listed as one entry.
         return [file for entry in entries for file in _files_of(entry, path)]

@@ -18,10 +18,8 @@ from harness.live.compose.images import Images
 from harness.live.third_party import agent, sdk_output
 from harness.live.third_party.pod import COPIES, ENTRYPOINT
 from harness.systems.compose import safety
-from harness.systems.compose.project import Project, replicas
+from harness.systems.compose.project import OF_POD, Project, replicas
 
-OF_POD = ("hostname", "domainname", "dns", "dns_search", "dns_opt", "extra_hosts", "mac_address")
-"""keys that belong to the owner of a network namespace"""
 DROPPED = (
     "ports",
     "expose",

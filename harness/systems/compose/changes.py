@@ -112,9 +112,11 @@ def _source_change(build: builds.Build, before: builds.Build, files: Comparison)
     text = dockerfile.used_text(build.text, arguments, target)
     if text != dockerfile.used_text(before.text, arguments, target):
         return builds.dockerfile_path(section).name
+    if _ignored(section) != _ignored(before.section):
+        return ".dockerignore"
     context = host_path(section.get("context", "."))
     is_copied = _matcher(dockerfile.context_paths(text))
-    is_ignored = _matcher(_ignored(section, context))
+    is_ignored = _matcher(_ignored(section))
     for file in files.differing(context):
         name = file.relative_to(context).as_posix()
         if is_copied(name) and not is_ignored(name):
@@ -123,12 +125,13 @@ def _source_change(build: builds.Build, before: builds.Build, files: Comparison)
     return _first(files.name(file) for other in others for file in files.differing(other))
 
 
-def _ignored(section: dict[str, Any], context: Path) -> list[str]:
+def _ignored(section: dict[str, Any]) -> list[str]:
     """Return the patterns of a build's ``.dockerignore``."""
+    context = host_path(section.get("context", "."))
     for file in (Path(f"{builds.dockerfile_path(section)}.dockerignore"), context / ".dockerignore"):
         with suppress(OSError):
             lines = file.read_text("utf-8-sig", errors="replace").splitlines()
-            return [line.strip() for line in lines if not line.startswith("#")]
+            return [line.strip() for line in lines if line.strip() and not line.startswith("#")]
     return []
 
 

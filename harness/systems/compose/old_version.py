@@ -1,13 +1,14 @@
 """Reads another version of a Compose project, from a directory that has that version's files.
 
-A commit lacks what git ignores, such as ``.env``. Such files come from the working tree.
+A commit lacks what git ignores, such as ``.env``. Such files come from the working tree, and so do those that the
+run's options name.
 """
 
 from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from copy import deepcopy
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -52,18 +53,20 @@ def main_file(directory: Path, name: str) -> Path | None:
     return next((directory / one for one in names if os.path.isfile(directory / one)), None)  # noqa: PTH113
 
 
-def read(new: Project, main: Path, trees: Trees) -> Project:
+def read(new: Project, main: Path, trees: Trees, withheld: Callable[[Path], Collection[Path]]) -> Project:
     """Resolve the project in the old version's file ``main``, as if that version were checked out in place.
 
     Its paths are therefore those of the working tree, and its model can be compared with ``new``. Raises UsageError.
+    ``withheld`` returns the files in a directory of the working tree that the old version must not borrow.
     """
     further = [_normal(Path(name)) for name in new.settings.files]
     old_files = [main, *(trees.in_old(path) for path in further)]
     compose_files, env_files = inputs.sources([*new.files, *old_files], new.settings)
     directories = {trees.in_new(_normal(path)).parent for path in (*compose_files, *env_files)}
+    hidden = {file for directory in directories for file in withheld(directory)} - {*named_files(new)}
     with tempfile.TemporaryDirectory(prefix="splitbrain-version-") as name:
         scratch = Path(name).resolve()
-        _link(directories, trees, scratch)
+        _link(directories, trees, hidden, scratch)
         settings = replace(new.settings, files=tuple(str(_below(scratch, path)) for path in further))
         files = project.files_of(str(_below(scratch, trees.in_new(main))), settings)
         try:
@@ -75,6 +78,11 @@ def read(new: Project, main: Path, trees: Trees) -> Project:
         return Project(tuple(linked), new.settings, msgspec.json.decode(text))
 
 
+def named_files(new: Project) -> list[Path]:
+    """Return the further Compose files and the files of variables that the run's options name."""
+    return [_normal(Path(name)) for name in (*new.settings.files, *new.settings.env_files)]
+
+
 def _normal(path: Path) -> Path:
     return Path(os.path.normpath(path.absolute()))
 
@@ -83,13 +91,14 @@ def _below(scratch: Path, path: Path) -> Path:
     return scratch / path.relative_to(path.anchor)
 
 
-def _link(directories: Iterable[Path], trees: Trees, scratch: Path) -> None:
+def _link(directories: Iterable[Path], trees: Trees, hidden: Collection[Path], scratch: Path) -> None:
     """Mirror directories of the working tree below ``scratch``, with links that prefer the old version's entries."""
     places = {directory: _below(scratch, directory) for directory in directories}
     for place in places.values():  # first of all, so that nothing is ever written through a link
         place.mkdir(parents=True, exist_ok=True)
     for directory, place in places.items():
-        for entry in (*trees.in_old(directory).glob("*"), *directory.glob("*")):
+        borrowed = (entry for entry in directory.glob("*") if entry not in hidden)
+        for entry in (*trees.in_old(directory).glob("*"), *borrowed):
             if not os.path.lexists(place / entry.name):
                 (place / entry.name).symlink_to(entry)
 

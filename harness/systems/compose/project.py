@@ -28,6 +28,8 @@ OVERRIDE_NAMES = (
     "docker-compose.override.yaml",
 )
 """Compose merges the first of these into the file that it finds, whichever name that has"""
+OF_POD = ("hostname", "domainname", "dns", "dns_search", "dns_opt", "extra_hosts", "mac_address")
+"""keys that belong to the owner of a network namespace"""
 CONFIG_S = 60.0
 MISSING = (
     "testing a Compose file needs Docker Compose 2 or later. Install Docker Desktop, Docker's package "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
@@ -12,6 +13,7 @@ from harness.systems.compose import old_version, safety
 from harness.systems.compose.changes import ADDED, REMOVED, Comparison, Listing, changes
 from harness.systems.compose.old_version import Trees
 from harness.systems.compose.project import Project, host_path, replicas
+from harness.systems.compose.shared import shared_differences
 
 
 class Upgrade(msgspec.Struct, frozen=True):
@@ -21,6 +23,8 @@ class Upgrade(msgspec.Struct, frozen=True):
     new: Project
     trees: Trees
     changes: dict[str, str]
+    shared: list[str] = []
+    """the differences that a run on the old version does not reproduce, because it takes the working tree's"""
 
     @property
     def added(self) -> list[str]:
@@ -64,12 +68,19 @@ class Upgrade(msgspec.Struct, frozen=True):
         }
 
 
-def upgrade_to(new: Project, main: Path, trees: Trees, listing: Listing) -> Upgrade:
+def upgrade_to(
+    new: Project,
+    main: Path,
+    trees: Trees,
+    listing: Listing,
+    withheld: Callable[[Path], Collection[Path]] = lambda _: (),
+) -> Upgrade:
     """Compare a project with the version whose Compose file is ``main``. Raises UsageError if that cannot run."""
     files = Comparison(trees, listing)
-    in_place = old_version.read(new, main, trees)
+    in_place = old_version.read(new, main, trees, withheld)
     old = old_version.relocated(in_place, trees, files.differing)
     found = changes(new, in_place, old, files)
+    shared = shared_differences(new, old, found, trees, files)
     for name in old.services.keys() & new.services.keys():
         service = old.services[name]
         service["scale"] = replicas(new.services[name])
@@ -78,7 +89,7 @@ def upgrade_to(new: Project, main: Path, trees: Trees, listing: Listing) -> Upgr
     # The versions share their volumes, so the old containers mount them as the working tree defines them.
     old.model["volumes"] = old.model.get("volumes", {}) | new.model.get("volumes", {})
     _check_safety(old, trees)
-    return Upgrade(old, new, trees, found)
+    return Upgrade(old, new, trees, found, shared)
 
 
 def _check_safety(old: Project, trees: Trees) -> None:

@@ -192,3 +192,56 @@ def test_dependencies_are_deployed_first_and_the_seed_orders_the_rest(root: Path
 )
 def test_the_paths_that_a_dockerfile_reads(line: str, paths: list[str]) -> None:
     assert dockerfile.context_paths(f"FROM base\n{line}\nRUN cp x y\n") == paths
+
+
+def differences(**option: Any) -> Upgrade:
+    settings = project.settings_of({"isolate": True} | option)
+    return compose_upgrades.differences(
+        project.read(project.files_of("compose.yaml", settings), settings), "HEAD"
+    )
+
+
+@pytest.mark.parametrize(
+    ("edits", "changes"),
+    [
+        ({"app/compose.override.yaml": "services: {db: {command: 'false'}}"}, {"db": "`command`"}),
+        ({"app/.dockerignore": "*.sql\n"}, dict.fromkeys(("api", "worker", "db"), ".dockerignore")),
+    ],
+)
+def test_the_old_version_has_its_own_overrides_and_exclusions(
+    root: Path, edits: dict[str, str], changes: dict[str, str]
+) -> None:
+    write(root, edits)
+    found = differences()
+    assert (found.changes, found.shared) == (changes, [])
+
+
+def test_a_new_file_that_the_options_name_is_shared(root: Path) -> None:
+    write(root, {"app/test.yaml": "services: {db: {command: 'false'}}"})
+    found = differences(files=["test.yaml"])
+    assert (found.changes, found.shared) == ({}, ["the file app/test.yaml"])
+
+
+def test_the_differences_that_the_old_version_does_not_reproduce_are_listed(tmp_path: Path) -> None:
+    old = """
+    services:
+      api: {image: api, scale: 3, depends_on: [db], ports: ["80:80"], logging: {driver: none}}
+      db: {image: db, volumes: ["data:/data", "./conf:/conf:ro"], hostname: a}
+      gone: {image: gone}
+    volumes: {data: {}}
+    """
+    new = """
+    services:
+      api: {image: api, ports: ["81:80"]}
+      db: {image: db, volumes: ["data:/data", "./conf:/conf:ro"], hostname: b, expose: [1]}
+      cache: {image: cache}
+    volumes: {data: {driver_opts: {type: tmpfs, device: tmpfs}}}
+    networks: {default: {internal: true}}
+    """
+    write(tmp_path, {"old/app/compose.yaml": old, "new/app/compose.yaml": new, "new/app/conf/a": ""})
+    found = project.read([tmp_path / "new/app/compose.yaml"], project.Settings())
+    assert set(compose_upgrades.differences(found, str(tmp_path / "old/app")).shared) == {
+        *("the replicas of api", "`depends_on` of api", "`hostname` of db", "the ports of db"),
+        *("the added service cache", "the removed service gone"),
+        *("the volume data", "the network default", "the file app/conf"),
+    }
