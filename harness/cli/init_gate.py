@@ -26,6 +26,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # the gate needs the base commit
+          submodules: recursive
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"

@@ -11,7 +11,9 @@ import shutil
 import subprocess
 import sysconfig
 import tempfile
+import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from difflib import SequenceMatcher
 from functools import cache
 from importlib.util import find_spec
@@ -128,7 +130,10 @@ def tree_of(repository: Path, version: str) -> Path:
     version = resolved(repository, version)
     if not _COMMIT.fullmatch(version):
         return Path(version)
-    tree = cache_directory() / "versions" / version
+    name = version
+    if submodules := sorted(_checked_out(repository)):  # an export has only these
+        name += f"-{zlib.crc32(ascii(submodules).encode()):08x}"
+    tree = cache_directory() / "versions" / name
     try:
         if not tree.is_dir():
             _export(repository, commit_of(repository, version), tree)
@@ -211,10 +216,44 @@ def commit_for(source: Path, repository: Path, commit: str) -> str:
 
 def _submodules(repository: Path, commit: str) -> Iterator[tuple[str, str]]:
     """Yield the path and the commit of each of a commit's submodules that the working tree has checked out."""
-    for entry in git(repository, "ls-tree", "-r", "-z", commit).split("\0"):
-        about, _, path = entry.partition("\t")
-        if about.startswith("160000 ") and (repository / path / ".git").exists():
-            yield path, about.split()[2]
+    for path, inner in _pointers(repository, commit).items():
+        if (repository / path / ".git").exists():
+            yield path, inner
+
+
+def _pointers(repository: Path, commit: str) -> dict[str, str]:
+    """Map the path of each of a commit's submodules to its commit."""
+    entries = (entry.partition("\t") for entry in git(repository, "ls-tree", "-r", "-z", commit).split("\0"))
+    return {path: about.split()[2] for about, _, path in entries if about.startswith("160000 ")}
+
+
+def _checked_out(repository: Path) -> Iterator[str]:
+    """Yield the paths of the working tree's submodules that are checked out, also the nested ones."""
+    listed = ""
+    if (repository / ".gitmodules").is_file():
+        with suppress(UsageError):  # it lists none
+            listed = git(repository, "config", "-z", "--file=.gitmodules", "--get-regexp", r"\.path$")
+    for path in (entry.partition("\n")[2] for entry in listed.split("\0") if entry):
+        directory = (repository / path).resolve()
+        if repository.resolve() in directory.parents and (directory / ".git").exists():
+            yield path
+            yield from (f"{path}/{inner}" for inner in _checked_out(directory))
+
+
+def require_submodules(repository: Path, base: str) -> None:
+    """Raise UsageError if a submodule has moved since the commit ``base``, but its files do not show that."""
+    before = _pointers(repository, base)
+    for path, commit in _pointers(repository, "HEAD").items():
+        directory, old = repository / path, before.get(path)
+        if commit == old:
+            continue
+        if not (directory / ".git").exists() or commit_of(directory, "HEAD") == old:
+            raise UsageError(
+                f"gate: the change moves the submodule {os.path.relpath(directory)}, but that commit is not checked "
+                "out; run `git submodule update --init --recursive` (in GitHub Actions: `submodules: recursive`)"
+            )
+        if old:
+            require_submodules(directory, commit_of(directory, old))
 
 
 @cache
