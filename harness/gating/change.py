@@ -67,7 +67,7 @@ class Change:
     def _requirement_files(self) -> set[Path]:
         """The files, also deleted ones, that list a project's requirements and now list others."""
         earlier = (self.root / file.relative_to(self.tree) for file in self.tree.rglob("*"))
-        listing = filter(requirements.is_list, {*self.sources, *earlier})
+        listing = filter(requirements.is_list, {*self.sources, *earlier} - versions.absent_files(self.root))
         return {file for file in listing if self._has_other_requirements(file)}
 
     def _has_other_requirements(self, file: Path) -> bool:
@@ -122,8 +122,8 @@ class Change:
             home = top / package[0] if (top / package[0]).is_relative_to(self.root) else self.root
             found += _files_below(home, self.root)
             old = self.tree / home.relative_to(self.root)
-            deleted = (home / file.relative_to(old) for file in old.rglob("*.py"))
-            found += [file for file in deleted if not file.exists()]
+            deleted = {home / file.relative_to(old) for file in old.rglob("*.py")}
+            found += [file for file in deleted - versions.absent_files(self.root) if not file.exists()]
         searched = (Path(entry).resolve() for entry in sys.path)
         places = (source.parent, top, self.root, self.root / "src", Path.cwd(), *filter(self._has, searched))
         needed = self._closure(found, tuple(dict.fromkeys(places)), by_name=True)

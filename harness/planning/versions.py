@@ -191,6 +191,13 @@ def is_ignored(repository: Path, file: Path) -> bool:
         return False
 
 
+def absent_files(repository: Path) -> set[Path]:
+    """Return the tracked files that a sparse checkout leaves out. They are missing, but were not deleted."""
+    entries = git(repository, "ls-files", "-z", "-t").split("\0")
+    skipped = (repository / entry[2:] for entry in entries if entry.startswith("S "))
+    return {file for file in skipped if not os.path.lexists(file)}
+
+
 def former_file(root: Path, tree: Path, source: Path) -> Path:
     """Return the counterpart in ``tree`` of a module in ``root``. If it was renamed, that is the most similar module
     that ``root`` no longer has. Git would know only of the renames that were staged.

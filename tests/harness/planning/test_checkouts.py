@@ -52,3 +52,10 @@ def test_a_moved_submodule_must_be_checked_out(root: Path) -> None:
     with pytest.raises(UsageError, match=r"lib.*update --init"):
         versions.require_submodules(root, base)
     versions.require_submodules(root, head)
+
+
+def test_a_sparse_checkout_lacks_files_that_were_not_deleted(root: Path) -> None:
+    assert versions.absent_files(root) == set()
+    git(root, "sparse-checkout", "set", "--sparse-index", "src")
+    (root / "src/main.c").unlink()
+    assert versions.absent_files(root) == {root / "other/main.c"}
