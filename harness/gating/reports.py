@@ -6,6 +6,7 @@ import os
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
@@ -29,10 +30,19 @@ FINDINGS_MAX = 5
 
 def write(decision: Decision, directory: Path) -> Path:
     """Write all files of a decision, and return its HTML report."""
-    write_atomic(directory / DECISION_FILE, msgspec.json.encode(decision))
+    write_atomic(directory / DECISION_FILE, msgspec.json.encode(_encodable(msgspec.to_builtins(decision))))
     write_atomic(directory / SUMMARY_FILE, markdown(decision))
     write_atomic(directory / JUNIT_FILE, junit(decision))
-    return assets.write(directory / REPORT_FILE, html(decision, directory))
+    return assets.write(directory / REPORT_FILE, _encodable(html(decision, directory)))
+
+
+def _encodable(value: Any) -> Any:
+    """Escape the bytes that are no UTF-8, as in the name of a file or a branch, in all strings of a JSON value."""
+    if isinstance(value, dict):
+        return {key: _encodable(one) for key, one in value.items()}
+    if isinstance(value, list | tuple):
+        return [*map(_encodable, value)]
+    return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value
 
 
 def _heading(finding: Finding) -> str:
@@ -114,7 +124,7 @@ def console_lines(section: Section) -> Iterator[str]:
 
 def markdown(decision: Decision) -> str:
     """Return the summary for a pull request."""
-    lines = [f"## Splitbrain: {decision.headline}", ""]
+    lines = [f"## Splitbrain: {escaped(decision.headline)}", ""]
     for section in decision.deciding:
         lines += [
             f"**{escaped(section.title)} {section.word.capitalize()}.** {escaped(_reason(section))}",
@@ -156,7 +166,7 @@ def github_annotations(decision: Decision) -> Iterator[str]:
     room = ANNOTATIONS_MAX
     for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
         level = "error" if finding.stops else "notice" if finding.accepted else "warning"
-        message = _for_github("\n".join(map(printable, [finding.text, *finding.details])))
+        message = _for_github("\n".join([finding.text, *finding.details]))
         title = f"title={_property(section.title)}"
         places = [f"file={_property(p.file)},line={p.first},endLine={p.last},{title}" for p in finding.places]
         places = places or [title]
@@ -167,7 +177,7 @@ def github_annotations(decision: Decision) -> Iterator[str]:
 
 
 def _for_github(text: str) -> str:
-    return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+    return printable(text).replace("%", "%25").replace("\n", "%0A")
 
 
 def _property(text: str) -> str:
@@ -190,24 +200,24 @@ def junit(decision: Decision) -> str:
         case = SubElement(
             suite, "testcase", classname=group, name=section.question, time=f"{section.seconds:.3f}"
         )
-        text = "\n".join(printable(line) for line in console_lines(section))
+        text = "\n".join(console_lines(section))
         if section.answer.verdict == "valid":
             if section.answer.skipped:
-                SubElement(case, "skipped", message=printable(section.answer.summary))
+                SubElement(case, "skipped", message=section.answer.summary)
             SubElement(case, "system-out").text = text
         else:
             stops = (finding.text for finding in section.answer.findings if finding.stops)
-            message = printable(next(stops, section.answer.undecided))
+            message = next(stops, section.answer.undecided)
             SubElement(case, "failure", type=section.answer.verdict, message=message).text = text
     indent(suites)
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n{tostring(suites, encoding="unicode")}\n'
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{printable(tostring(suites, encoding="unicode"))}\n'
 
 
 def html(decision: Decision, directory: Path) -> str:
     """Return the report, with links that are relative to its ``directory``."""
 
     def link(page: str | Path) -> str:
-        return quote(Path(os.path.relpath(page, directory)).as_posix()) if Path(page).is_file() else ""
+        return quote(bytes(Path(os.path.relpath(page, directory)))) if Path(page).is_file() else ""
 
     return assets.render(
         "gate.html.j2",
