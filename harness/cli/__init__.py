@@ -23,6 +23,7 @@ from pathlib import Path
 
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
 from harness.old_imports import attributes_of
+from harness.storage.ownership import return_at_exit
 from harness.storage.store import DEFAULT_STORE, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
 
@@ -84,6 +85,8 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
     try:
         if owns_process and argv[0] != "check":  # a check imports only what its history needs
             _import_for_good(argv[0])
+        if "SUDO_UID" in os.environ:
+            _return_cache()
         code = _invoke(argv)
         sys.stdout.flush()
     except UsageError as e:
@@ -113,6 +116,16 @@ def _import_for_good(command: str) -> None:
     finally:
         gc.freeze()
         gc.enable()
+
+
+def _return_cache() -> None:
+    """Under ``sudo -E`` the cache is in a directory of the caller, who must still be able to use it afterwards."""
+    from harness.planning.versions import cache_directory  # noqa: PLC0415 (slow to import)
+
+    cache = cache_directory()
+    top = next(path for path in (cache, *cache.parents) if os.path.exists(path.parent))  # noqa: PTH110 (never raises)
+    if str(top.parent.stat().st_uid) == os.environ["SUDO_UID"]:
+        return_at_exit(top)
 
 
 def _invoke(argv: list[str]) -> int:

@@ -77,7 +77,7 @@ PROCESSES = Kind(
       - run: pip install "$SPLITBRAIN" mfusepy
       # Also install your compiler, and what the client file imports. Network faults need root.
 """,
-    'sudo -E env "PATH=$PATH" ',
+    'sudo -E env "PATH=$PATH" "PYTHONPATH=$PYTHONPATH" ',  # sudo drops both, even with -E
 )
 
 

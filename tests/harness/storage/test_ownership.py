@@ -3,6 +3,9 @@
 import atexit
 import os
 
+import pytest
+
+from harness import cli
 from harness.storage.store import Store
 
 
@@ -25,3 +28,15 @@ def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp
     for function, *arguments in at_exit:
         function(*arguments)
     assert owners == {path.stat().st_ino: 4242 for path in (run.parent, run, run / "data")}
+
+
+@pytest.mark.parametrize("is_callers", [True, False])
+def test_the_caller_of_sudo_gets_the_cache_only_in_a_directory_of_their_own(
+    call, tmp_path, monkeypatch, is_callers
+):
+    returned = []
+    monkeypatch.setenv("SUDO_UID", str(os.getuid() if is_callers else 4242))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(cli, "return_at_exit", returned.append)
+    assert call("--help").code == 0
+    assert returned == [tmp_path / "cache"] * is_callers
