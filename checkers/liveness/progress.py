@@ -41,7 +41,7 @@ from checkers.record import Record, TraceEvent
 from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated, partly_checked
 from checkers.running import Running
 from checkers.scope import tolerating
-from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, span
+from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, widest_span
 
 NEEDS = OptionType(
     "a map from names to lists of op indexes",
@@ -185,8 +185,8 @@ class Progress(Running):
             self._recovering.clear()
 
     def violated(self) -> bool:
-        """Return whether a recovery exceeded ``max_recovery_s``. Outages are checked only at the end."""
-        return bool(self._slow_recoveries())
+        """Nothing is certain before the end: a fault that is still being injected may explain a slow recovery."""
+        return False
 
     def result(self) -> Result:
         faults = Timeline(self._nemesis.faults())
@@ -386,8 +386,7 @@ class Progress(Running):
         if self._limit_s is None:
             return []
         faults, limit = self._nemesis.faults(), int(self._limit_s * SECOND)
-        # Only the recorded times count here, so that a later op cannot take back what ``violated`` has reported.
-        spans = [span(fault, self._end) for fault in faults]
+        spans = [widest_span(fault, self._end) for fault in faults]
         return [a for fault in faults if (a := self._slow_recovery(fault, spans, limit)) is not None]
 
     def _slow_recovery(self, fault: Fault, spans: list[tuple[int, int]], limit: int) -> Anomaly | None:

@@ -35,6 +35,17 @@ def test_a_fault_in_force_excuses_the_wait() -> None:
     assert types(h.judge(Progress(), max_recovery_s=1)) == []
 
 
+@pytest.mark.parametrize(("since_ms", "found"), [(2100, []), (3100, ["slow-recovery"])])
+def test_a_fault_excuses_the_wait_while_it_is_being_injected(since_ms: int, found: list[str]) -> None:
+    h = run([*STEADY, 3900])
+    h.nemesis(
+        "kill", {"fault": 1, "phase": "start", "targets": ["n1"], "since": since_ms * 10**6}, at_ms=3800
+    )
+    h.nemesis("kill", {"fault": 1, "phase": "stop", "targets": ["n1"]}, at_ms=3890)
+    h.ops.sort(key=lambda op: op.time)
+    assert types(h.judge(Progress(), max_recovery_s=1)) == found
+
+
 def test_the_quiet_period_is_no_time_to_recover_in() -> None:
     """Nobody asks between the main phase and the final reads, however long the system may take to agree."""
     h = History()
