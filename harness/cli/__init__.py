@@ -6,12 +6,13 @@
 | 1 | some invalid |
 | 2 | some unknown, none invalid |
 | 130 | interrupted by ctrl-C |
-| 254 | invalid arguments or input file |
+| 254 | invalid arguments or input file, or a full disk |
 | 255 | splitbrain itself failed, which says nothing about the system under test |
 """
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 import sys
@@ -96,9 +97,6 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
         kept = "" if argv[0] == "cluster" else "; the results so far are kept in the store"
         say_error(f"interrupted{kept}")
         return INTERRUPTED
-    except HarnessError as e:
-        say_error(f"{e}: this is a bug in splitbrain")
-        return FAILED
     except BrokenPipeError:
         raise
     except Exception as e:  # noqa: BLE001 (the last resort: every other failure has its line above)
@@ -147,6 +145,13 @@ def _store(argv: Sequence[str]) -> Path:
 
 
 def _crash(error: Exception, argv: Sequence[str]) -> int:
+    if any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):  # also if it is wrapped
+        places = f"the store ({_store(argv)}), TMPDIR and XDG_CACHE_HOME"
+        say_error(f"a disk is full, so there is no verdict: {one_line(str(error))}; make room for {places}")
+        return USAGE
+    if isinstance(error, HarnessError):
+        say_error(f"{error}: this is a bug in splitbrain")
+        return FAILED
     text = one_line(f"{type(error).__name__}: {error}")
     folder = _store(argv)
     path = folder / f"crash-{utc_now()}-{os.getpid()}.txt"
