@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Container, Iterable, Sequence
+from contextlib import suppress
 from functools import cached_property
 from textwrap import shorten
 
@@ -254,19 +255,31 @@ def never_generated(space: SearchSpace) -> list[str]:
 
 def _left_out(space: SearchSpace) -> dict[str, str]:
     """Return the fault types of which the hunt generates no variant, each with the reason."""
-    usual = "they are not available for this system in this environment"
-    if space.nemesis:
-        usual = "--nemesis does not name them"
-    elif space.turns:
-        usual = "the hunt does not choose them for this application"
     left_out = {}
     for name in (name for name in nemeses.names() if name not in space.faults):
         variants = [f"{name}:{shape.name}" for shape in nemeses.get(name).shapes if shape.weight]
-        if variants and not space.unfit.keys() >= set(variants):
-            left_out[name] = space.unfit.get(
-                name, "--upgrade-from was not given" if is_upgrade(name) else usual
-            )
+        if fitting := [variant for variant in variants if variant not in space.unfit]:
+            left_out[name] = space.unfit.get(name) or _why_left_out(space, fitting)
     return left_out
+
+
+def _why_left_out(space: SearchSpace, variants: Sequence[str]) -> str:
+    """Say why the hunt has none of the variants of a fault type, although they apply to the system."""
+    family, shape = kind_of(variants[0])
+    if is_upgrade(family.name):
+        return "--upgrade-from was not given"
+    if space.nemesis:
+        return "--nemesis does not name them"
+    if space.turns:
+        return "the hunt does not choose them for this application"
+    one = replace(space.base, workload=space.workloads[0])
+    if any(runnable(one, nemesis=[variant]) for variant in variants):
+        return "a hunt injects them only if --nemesis names them"
+    with suppress(UsageError):
+        planned = looked_up(one)
+        if obstacle := planned.environment.support(planned).obstacle(planned, family, shape):
+            return obstacle
+    return "they are not available for this system in this environment"
 
 
 def _some(names: Sequence[str]) -> str:

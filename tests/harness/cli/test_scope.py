@@ -108,7 +108,7 @@ def test_totals_add_up_by_workload() -> None:
 def test_a_hunt_names_the_fault_types_that_it_cannot_inject() -> None:
     space = search_space(RunSpec(system="raft"), ["register"])
     without = msgspec.structs.replace(space, faults={k: v for k, v in space.faults.items() if k != "clock"})
-    assert any(mentions(line, "clock,", "not available") for line in never_generated(without))
+    assert any(mentions(line, "clock,", "--nemesis") for line in never_generated(without))
     assert not any(mentions(line, "clock,") for line in never_generated(space))
 
 
