@@ -41,7 +41,7 @@ SETTINGS = (
     BARE_NAMES
     | {"summary", "guarantee", "severity", "accepts", "anomalies", "requires", "detects", "topic"}
     | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
-    | {"workloads", "version", "membership", "maintenance", "compose", "open_once"}
+    | {"workloads", "version", "membership", "maintenance", "compose", "open_once", "nodes"}
 )
 """All settings. Add new ones here."""
 

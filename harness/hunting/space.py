@@ -312,12 +312,17 @@ def measured(
     return replace(space, base=replace(space.base, recovery_s=found_s))
 
 
+def trial_nodes(base: RunSpec) -> int:
+    """Return the size of a trial's cluster. It is small, unless the system has a size of its own."""
+    return base.nodes if "nodes" in under_test(base).run_defaults else min(base.nodes, LIVE_NODES)
+
+
 def _calibration(space: SearchSpace) -> RunSpec:
     return replace(
         space.base,
         upgrade_from=None,
         workload=space.workloads[0],
-        nodes=min(space.base.nodes, LIVE_NODES),
+        nodes=trial_nodes(space.base),
         rate=50.0,
     )
 

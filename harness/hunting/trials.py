@@ -27,7 +27,7 @@ from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signs, timing_signs
 from harness.errors import HarnessError, UsageError, one_line
 from harness.hunting.run_length import Expiry
-from harness.hunting.space import LIVE_NODES
+from harness.hunting.space import trial_nodes
 from harness.live import cut_off
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -182,7 +182,7 @@ def trial_of(base: RunSpec, workload: str) -> RunSpec:
         workload=workload,
         nemesis=[],
         upgrade_from=None if is_stack(base) else base.upgrade_from,  # its services may be others
-        nodes=min(base.nodes, LIVE_NODES),
+        nodes=trial_nodes(base),
         time_limit=TRIAL_S,
         quiet=0.5,
         rate=20.0,

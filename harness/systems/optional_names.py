@@ -39,7 +39,7 @@ HOOKS = {
 """hook -> its documented positional parameters"""
 HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
 """Optional keyword arguments of hooks. A hook receives those that appear in its signature."""
-COMMON_WORDS = ("membership", "maintenance")
+COMMON_WORDS = ("membership", "maintenance", "nodes")
 """settings whose names a file may well use for something else"""
 
 
@@ -143,6 +143,7 @@ FORMS = {
         maintenance.is_declaration,
     ),
     "open_once": Form(2, "a function that opens an embedded library in a directory", callable),
+    "nodes": Form(2, "a positive number of nodes", lambda value: type(value) is int and value > 0),
     "may_fail": Form(
         2,
         "a number of nodes, or a function of the cluster's size",

@@ -125,6 +125,9 @@ class ClientFileAdapter(Adapter):
         self.tolerates = frozenset(namespace.get("tolerates", ()))
         self.recovery_s = namespace.get("recovery_s", self.recovery_s)
         self.may_fail = namespace.get("may_fail", type(self).may_fail)
+        self.default_nodes = namespace.get("nodes", self.default_nodes)
+        if "nodes" in namespace and self.groups:
+            raise ValueError("nodes: the `groups` determine the number of nodes, so leave it out")
         if self.needs is not None and not self.groups:
             raise ValueError("needs: it has no effect without `groups`")
 
@@ -315,7 +318,7 @@ def _of_client(file: UserFile) -> ClientFileAdapter:
         raise ValueError("open_once: expected a class Client that inherits from Embedded")
     adapter = (SqlAdapter if SqlClient in bases else ClientFileAdapter)(file.path, namespace)
     if embedded.Embedded in bases:
-        adapter.default_nodes = 1
+        adapter.default_nodes = namespace.get("nodes", 1)
         adapter.embedded_file = file.path
     return adapter
 

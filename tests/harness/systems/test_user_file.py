@@ -11,6 +11,8 @@ import pytest
 
 from checkers.runs.stats import refused
 from harness.errors import UsageError
+from harness.hunting.trials import trial_of
+from harness.planning.fields import HUNT, TEST, resolve
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
@@ -35,6 +37,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         ("9000", '"9000"', "port: expected"),
         ("def close", "def shut", "missing close"),
         ("def invoke", "async def invoke", "use blocking methods"),
+        ("image", "__splitbrain__ = {'nodes': 0}\nimage", "nodes: expected"),
         ("image", "command = 3\nimage", "command: expected a list"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
         (
@@ -283,3 +286,16 @@ def test_an_adapters_own_default_nodes_do_not_size_the_cluster(own):
 
 def test_a_system_that_only_adds_and_reads_gets_the_workload_of_a_set():
     assert default_workload(of_adapter(Nats())) == "g-set"
+
+
+def test_a_file_states_its_number_of_nodes(tmp_path: Path) -> None:
+    (file := tmp_path / "client.py").write_text(f"{WHOLE}\n__splitbrain__ = {{'nodes': 4}}")
+    fields = {"system": str(file), "env": "docker"}
+    hunted = resolve(fields, HUNT)
+    assert hunted.nodes == trial_of(hunted, "register").nodes == resolve(fields, TEST).nodes == 4
+    assert resolve(fields | {"nodes": 2}, HUNT).nodes == 2
+
+
+def test_a_bare_number_of_nodes_gets_a_warning(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert of(tmp_path, f"{WHOLE}\nnodes = 1").default_nodes is None
+    assert "__splitbrain__" in capsys.readouterr().err
