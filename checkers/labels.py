@@ -5,7 +5,7 @@ _LABELS = {
     "growth": "log and memory size",
     "rest": "idle traffic",
     "spreading": "replication lag",
-    "takeover": "failover",
+    "takeover": "failover limit",
     "tombstones": "tombstone cleanup",
 }
 FIGURES = {

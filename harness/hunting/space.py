@@ -359,7 +359,10 @@ def calibrated(
     found_s = planned_s(found)
     if found_s is None and space.system.recovery_s is None:
         found_s = NO_FAILOVER_S
-        say(f"the recovery time could not be measured; assuming {found_s:g} s (override with --recovery-s)")
+        why = found.error or ("its time ran out" if found.request_s else "no write was acknowledged")
+        say(
+            f"the trial measured no recovery time ({why}); assuming {found_s:g} s (override with --recovery-s)"
+        )
     fails_over = found.failover_s is not None and not found.waited_s
     return replace(
         space,
