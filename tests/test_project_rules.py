@@ -46,6 +46,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "nodes/clock.py",
         "nodes/tcp/roster.py",
         "nodes/tcp/tls.py",
+        "harness/campaigns/tested_code.py",
         "harness/live/containers/container.py",
         "harness/systems/pysyncobj_node.py",
         "fleet/offline.py",

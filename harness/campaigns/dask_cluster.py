@@ -30,6 +30,7 @@ from harness.planning.spec import RunSpec
 from harness.storage import node_data
 from harness.storage.provenance import made_by, own_files, program_files
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE
+from harness.storage.used_files import relocate
 
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""
@@ -107,6 +108,7 @@ def _made(request: RunRequest) -> RunResponse:
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
             (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
+            relocate(folder, Path.cwd(), Path(request.folder))
         # A run without results was aborted. Its history and trace may be huge, so do not send them back.
         judged = (folder / RESULTS_FILE).is_file()
         left_out = () if judged else DROPPED

@@ -30,6 +30,7 @@ from harness.campaigns.markdown_summary import summary
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
+from harness.campaigns.tested_code import CodeRecord
 from harness.campaigns.work_source import Summary, WorkSource
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import HarnessError
@@ -175,6 +176,8 @@ class CampaignRunner:
         self.folder = Path()
         self.started = ""
         self.resumed = False
+        self._is_resumable = work is None
+        self._code = CodeRecord(self.folder)
         self.state: State
         self.entries: dict[int, Entry] = {}
         self.baseline_runs = [
@@ -200,18 +203,23 @@ class CampaignRunner:
         self._repeated_signs: set[str] = set()
 
     def open(self, *, resume: bool) -> bool:
-        """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened."""
+        """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened.
+
+        Raises UsageError if the code that its runs tested has changed.
+        """
         for folder in self.store.campaigns(self.campaign.name) if resume else ():
             header, entries = read_journal(folder)
             state = read_state(folder)
             if header and header.digest == self.digest and state and state.state == "running":
                 self.folder, self.started, self.resumed = folder, header.started, True
-                done = (e for e in entries if e.number > FIRST and not (e.failed or e.refused))
-                self.entries = {e.number: e for e in done}
+                self.entries = {e.number: e for e in entries if _is_kept_on_resume(e)}
+                self._code = CodeRecord(folder)
+                self._code.resume(folder / e.folder for e in self.entries.values())
                 _cut_to_lines(folder / JOURNAL_FILE)
                 break
         else:
             self.folder = self.store.new(self.campaign.name, self._seeds()[0])
+            self._code = CodeRecord(self.folder)
             self.started = utc_now()
             header = Header(self.campaign.name, self.digest, self.started)
             (self.folder / JOURNAL_FILE).write_bytes(msgspec.json.encode(header) + b"\n")
@@ -237,6 +245,7 @@ class CampaignRunner:
         interrupted = True
         try:
             remote = None if isinstance(jobs, int) else jobs
+            self._code.has_remote_runs = remote is not None
             with remote or nullcontext():
                 if isinstance(jobs, int) and (at_once := min(jobs, self.simulated())) > 1:
                     with LocalPool(at_once) as pool:
@@ -451,6 +460,7 @@ class CampaignRunner:
         shutil.rmtree(folder, ignore_errors=True)  # an interrupted run may have left the folder
         keep: Keep = "all" if FIRST < run.number < 0 else self.campaign.keep
         self.progress.started(relative)
+        self._code.starting(run.number)
         run = msgspec.structs.replace(run, spec=spec)
         within_s = self._work.within_s() + (self._work.overtime_s if run.number in self._doubtful else 0.0)
         return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s)
@@ -480,6 +490,8 @@ class CampaignRunner:
             is_new = bool(entry.sign) and not self._is_established(entry)
             node_data.keep(self.store, self.folder / entry.folder, spare=not is_new)
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
+        if self._is_resumable and _is_kept_on_resume(entry):
+            self._code.add(entry.number, job.spec, self.folder / entry.folder)
         self.entries[entry.number] = entry
         if lane := self._lane_by_number.get(entry.number):
             lane.back(entry)
@@ -558,6 +570,10 @@ class CampaignRunner:
             text = summary(name, runs, baseline, trend, judgement, known, overview)
             write_atomic(self.folder / "summary.md", text)
         return judgement
+
+
+def _is_kept_on_resume(entry: Entry) -> bool:
+    return entry.number > FIRST and not (entry.failed or entry.refused)
 
 
 def _repeatable(job: Job, record: Path) -> Job:

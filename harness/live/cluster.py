@@ -263,6 +263,11 @@ class LiveCluster(LiveRuntime):
                 with suppress(OSError):  # the folder of an interactive cluster may have been deleted
                     write_times(self.folders[name], ((at - self.origin_ns, size) for at, size in sizes))
 
+    def write_used(self) -> None:
+        """Store what each node ran. The nodes must have ended."""
+        for member in self._members.values():
+            member.runner.footprint.write()
+
     def figures(self) -> dict[str, Any]:
         """Return run statistics: message counts, starts per node, and the fault-injection mechanisms used."""
         counts = self.links()
@@ -297,6 +302,7 @@ class LiveCluster(LiveRuntime):
         await self.startup.await_init(member)
         if member.up:  # it may have exited right after its answer
             self._router.admit(member.name)
+            member.runner.note_files()
         if not self.own:
             self.note(member.name, "started", {})
         if self.own and "clock" in self.capabilities:

@@ -44,6 +44,7 @@ def run(
                 watching.cancel()
                 await cluster.close()
                 cluster.write_log_times()
+                cluster.write_used()
         return cluster
 
     return asyncio.run(whole())

@@ -70,7 +70,7 @@ def end_strays(mark: str, network: str = "") -> set[int]:
     """
     killed: set[int] = set()
     for _ in range(ROUNDS):
-        found = [pid for pid in all_processes() if _is_stray(pid, mark, network)]
+        found = [pid for pid in all_processes() if is_stray(pid, mark, network)]
         killed.update(found)
         for pid in found:
             with suppress(OSError):
@@ -80,7 +80,8 @@ def end_strays(mark: str, network: str = "") -> set[int]:
     return killed
 
 
-def _is_stray(pid: int, mark: str, network: str) -> bool:
+def is_stray(pid: int, mark: str, network: str) -> bool:
+    """Return whether ``end_strays`` would kill this process."""
     try:
         if state(pid) in ("", "Z", "X"):
             return False

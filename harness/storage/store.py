@@ -13,6 +13,7 @@ import os
 import re
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import lru_cache
 from itertools import count
 from pathlib import Path
 
@@ -63,6 +64,20 @@ def file_sha256(path: Path) -> str:
         while block := file.read(1 << 20):
             digest.update(block)
     return digest.hexdigest()
+
+
+def cached_sha256(path: str) -> str:
+    """Like ``file_sha256``, but an unchanged file is read only once. An unreadable one has the digest ``""``."""
+    try:
+        at = Path(path).stat()
+        return _sha256_of_state(path, (at.st_dev, at.st_ino, at.st_size, at.st_mtime_ns, at.st_ctime_ns))
+    except (OSError, ValueError):
+        return ""
+
+
+@lru_cache(maxsize=1 << 16)
+def _sha256_of_state(path: str, _state: tuple[int, ...]) -> str:
+    return file_sha256(Path(path))
 
 
 def read_sums(folder: Path) -> dict[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal
@@ -31,19 +31,40 @@ class Used(msgspec.Struct):
 class _Stored(msgspec.Struct):
     format: Literal[1]
     used: list[Used]
+    images: dict[str, str] = {}
+    """the name of each image in ``used`` -> its id"""
 
 
-def write_used(folder: Path, used: Sequence[Used]) -> None:
+def write_used(folder: Path, used: Sequence[Used], images: Mapping[str, str] = {}) -> None:
     """Store a node's record in its ``folder``."""
     # Unlike msgspec, the module json preserves paths that are not UTF-8.
-    text = json.dumps(msgspec.to_builtins(_Stored(1, list(used))), indent=1)
+    text = json.dumps(msgspec.to_builtins(_Stored(1, list(used), dict(images))), indent=1)
     write_atomic(folder / USED_FILE, text.encode())
 
 
 def read_used(run: Path) -> dict[str, list[Used]]:
     """Return an entry for each version that each node ran. Simulated runs and those before 0.8.0 have none."""
-    found = {}
+    return {node: stored.used for node, stored in _records(run)}
+
+
+def read_images(run: Path) -> dict[str, str]:
+    """Return the ids of the images that a run's nodes ran, by their names."""
+    return {name: image for _, stored in _records(run) for name, image in stored.images.items()}
+
+
+def relocate(run: Path, copy: Path, original: Path) -> None:
+    """Make a run's records name the files in the directory ``original``, of which it ran a ``copy``."""
+
+    def moved(path: Path) -> Path:
+        return original / path.relative_to(copy) if path.is_relative_to(copy) else path
+
+    for node, stored in _records(run):
+        for used in stored.used:
+            used.files = {str(moved(Path(path))): digest for path, digest in used.files.items()}
+        write_used(run / "nodes" / node, stored.used, stored.images)
+
+
+def _records(run: Path) -> Iterator[tuple[str, _Stored]]:
     for path in sorted(run.glob(f"nodes/*/{USED_FILE}")):
         with suppress(OSError, ValueError, RecursionError):
-            found[path.parent.name] = msgspec.convert(json.loads(path.read_bytes()), _Stored).used
-    return found
+            yield path.parent.name, msgspec.convert(json.loads(path.read_bytes()), _Stored)

@@ -277,5 +277,6 @@ class StackOperator(Operator):
             self._traffic["connections"] += sorted(called)
         for node in self._stack.replicas:
             if node not in self._services or not self.cluster.member(node).incarnation:
+                self._stack.footprints[node].write()
                 with suppress(*TROUBLE):
                     await asyncio.to_thread(self._stack.save_log, node)

@@ -20,15 +20,17 @@ from harness.live.compose.images import Images
 from harness.live.compose.rewrite import Private, Replica, pod_of
 from harness.live.compose.two_versions import TwoVersions
 from harness.live.containers import engine
+from harness.live.containers.container import image_of
 from harness.live.containers.engine import TROUBLE
 from harness.live.errors import StartError
 from harness.live.leftovers import scratch
+from harness.live.members.footprint import Footprint
 from harness.live.members.last_words import last_error
 from harness.live.reaper import Reaper, kill_group
 from harness.live.third_party.pod import Pod, pod_image
 from harness.systems.compose.project import Project, complaint, program
 from harness.systems.compose.upgrade import Upgrade
-from nemeses.types.upgrade import NEW
+from nemeses.types.upgrade import NEW, OLD
 
 SERVICE = "com.docker.compose.service"
 LOG = "compose.log"
@@ -57,6 +59,8 @@ class Stack:
         """the nodes that have turned out to be one-shot jobs"""
         self.containers: dict[str, Any] = {}
         self.pods: dict[str, Pod] = {}
+        self.footprints = {node: Footprint(run.nodes / node) for node in self.replicas}
+        """the images of the containers, for the jobs and services that no runner starts"""
         self.was_cut_short = False
         """whether Compose was killed, so that the engine may still be working for it"""
         self._run = run
@@ -152,6 +156,10 @@ class Stack:
         await self.replace(node)
         if rewrite.hasten_inherited(service, self.containers[node].attrs["Config"].get("Healthcheck") or {}):
             await self.replace(node)
+        self._note_image(node, version)
+
+    def _note_image(self, node: str, version: str) -> None:
+        self.footprints[node].add_container(version, *image_of(self.containers[node]))
 
     def _prepare(self, replica: Replica) -> None:
         pod = self.pods[replica.node]
@@ -166,6 +174,8 @@ class Stack:
         for node, replica in self.replicas.items():
             if replica.name in later:
                 await self._copy_files(node)
+            else:
+                self._note_image(node, OLD if self.versions else "")
         names = [name for name in self._model["services"] if later and name not in later]
         await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build", *names)
 

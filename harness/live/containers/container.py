@@ -163,8 +163,9 @@ class ContainerRunner(LocalRunner):
         """Mark the node as up and subscribe to its container's exit. Must be called before the container starts."""
         self._watch(self.container.id, self._died)
         self.up = True
-        digest = self.container.attrs["Image"].removeprefix("sha256:")[:12]
-        image = f"{self.container.attrs['Config']['Image']} ({digest})"
+        name, image_id = image_of(self.container)
+        self.footprint.add_container(self.program.version, name, image_id)
+        image = f"{name} ({image_id.removeprefix('sha256:')[:12]})"
         record_launch(self.folder, self._slot.command(self.container), image, self._slot.variables)
 
     def _start_container(self) -> None:
@@ -320,6 +321,11 @@ class ContainerRunner(LocalRunner):
                     wall_ns = int(datetime.fromisoformat(stamp[1].decode()).timestamp() * 1e9)
                     self.log_sizes.append((wall_ns - epoch_ns, log.tell()))
         self._logged = (container.id, len(written))
+
+
+def image_of(container: Any) -> tuple[str, str]:
+    """Return the name and the id of a container's image."""
+    return container.attrs["Config"]["Image"], container.attrs["Image"]
 
 
 def limit_memory(container: Any, headroom_kb: int | None, own: MemoryLimit) -> None:

@@ -80,6 +80,16 @@ LOCKING_CALLS = (
 )
 CACHE_CALLS = (("sync", 162, 81), ("syncfs", 306, 267), ("fadvise64", 221, 223))
 """the calls that write or drop cached pages, and that the kernel does not pass on to a FUSE server"""
+FILE_CALLS = (
+    # name, number on x86-64, number on arm64, position of the directory's descriptor, position of the path
+    ("open", 2, None, None, 0),
+    ("openat", 257, 56, 0, 1),
+    ("openat2", 437, 437, 0, 1),
+    ("execve", 59, 221, None, 0),
+    ("execveat", 322, 281, 0, 1),
+)
+"""the calls that may read or execute a file, for the option ``trace_files``"""
+NOT_READING = os.O_WRONLY | os.O_DIRECTORY | os.O_PATH
 REQUEST = "user.splitbrain."
 """mount.py takes the removal of an extended attribute with this prefix as a request. Elsewhere it does nothing."""
 MACHINES = {"x86_64": (0, 0xC000003E, 317), "aarch64": (1, 0xC00000B7, 277)}
@@ -131,21 +141,43 @@ def cache_calls_of(machine: str) -> dict[int, str]:
     return {(x86, arm)[MACHINES[machine][0]]: name for name, x86, arm in CACHE_CALLS}
 
 
+def file_calls_of(machine: str) -> dict[int, tuple[str, int | None, int]]:
+    numbered = (
+        ((x86, arm)[MACHINES[machine][0]], (name, fd, path)) for name, x86, arm, fd, path in FILE_CALLS
+    )
+    return {number: call for number, call in numbered if number is not None}
+
+
 def is_known_machine() -> bool:
     return os.uname().machine in MACHINES and sys.maxsize >= 1 << 32
 
 
 def filter_of(machine: str, *, locks: bool = False, points: bool = True) -> list[Instruction]:
     """Return the BPF program that passes the intercepted calls on. Without ``points``, only ``CACHE_CALLS``."""
+    names = {number: call[0] for number, call in calls_of(machine, locks=locks).items()} if points else {}
+    names |= cache_calls_of(machine)
+    return _program(machine, {number: _by_arguments(name) for number, name in names.items()})
+
+
+def file_filter_of(machine: str, *, cache_calls: bool) -> list[Instruction]:
+    """Return the BPF program that passes ``FILE_CALLS`` on, and optionally ``CACHE_CALLS``."""
+    rules = {number: _by_arguments(name) for number, name in cache_calls_of(machine).items() if cache_calls}
+    for number, (name, _, _) in file_calls_of(machine).items():
+        rules[number] = [_NOTIFIED]
+        if name in FLAGS_AT:
+            rules[number] = [_argument(FLAGS_AT[name]), (IF_ANY_BIT, 1, 0, NOT_READING), _NOTIFIED, _ALLOWED]
+    return _program(machine, rules)
+
+
+def _program(machine: str, rules: dict[int, list[Instruction]]) -> list[Instruction]:
+    """Return a BPF program that applies the instructions for each call's number, and allows other calls."""
     code = [
         (LOAD, 0, 0, ARCHITECTURE),
         (IF_EQUAL, 1, 0, MACHINES[machine][1]),
         _ALLOWED,
         (LOAD, 0, 0, NUMBER),
     ]
-    names = {number: call[0] for number, call in calls_of(machine, locks=locks).items()} if points else {}
-    for number, name in (names | cache_calls_of(machine)).items():
-        then = _by_arguments(name)
+    for number, then in rules.items():
         code += [(IF_EQUAL, 0, len(then), number), *then]
     return [*code, _ALLOWED]
 
@@ -208,6 +240,19 @@ def pass_on(data: str, tid: int, number: int, arguments: list[int]) -> None:
             _libc.syncfs(fd)  # so that the kernel hands over the mapped pages first
             os.close(fd)
             os.removexattr(data, f"{REQUEST}sync")
+
+
+def file_of(tid: int, number: int, arguments: list[int]) -> str:
+    """Return the absolute path that one of ``FILE_CALLS`` reads or executes, or "". Raises OSError, OverflowError."""
+    call, fd_at, path_at = file_calls_of(os.uname().machine)[number]
+    if call == "openat2" and int.from_bytes(_read(tid, arguments[2], 8), sys.byteorder) & NOT_READING:
+        return ""
+    path = os.fsdecode(_read(tid, arguments[path_at], PATH_BYTES).partition(b"\0")[0])
+    if os.path.isabs(path):
+        return path
+    fd = AT_FDCWD if fd_at is None else ctypes.c_int(arguments[fd_at]).value
+    start = os.readlink(f"/proc/{tid}/cwd" if fd == AT_FDCWD else f"/proc/{tid}/fd/{fd}")
+    return os.path.join(start, path) if path else start  # fexecve(3) passes only a descriptor
 
 
 def _may_share_device(file: str, data: str) -> bool:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from harness.errors import UsageError
 from harness.live.faults.faketime import FakeClock
+from harness.live.members.footprint import Footprint
 from harness.live.members.listener import Listener
 from harness.live.members.program import Program
 from harness.live.node_logs import Sizes
@@ -41,6 +42,7 @@ class Runner(ABC):
         self.up = False
         self.exit_status: int | None = None
         self.log_sizes: Sizes = []
+        self.footprint = Footprint(folder)
         self._ended = asyncio.Event()
 
     def _report_exit(self, status: int | None) -> None:
@@ -97,6 +99,9 @@ class Runner(ABC):
     def local_pid(self) -> int | None:
         """Return the id of the node's first process, if that runs on this machine. This call blocks."""
         return None
+
+    def note_files(self) -> None:  # noqa: B027  optional
+        """Add the files that the node's processes are running now to its ``footprint``."""
 
     async def syncs(self) -> int | None:
         """Return how often the program has synced its data, if its file system counts that."""

@@ -28,7 +28,7 @@ from harness.live.settings import latency
 from harness.live.third_party.points import Points
 from harness.live.third_party.versions import check_directories
 from harness.planning.environment import Environment
-from harness.planning.run_options import WRITE_BACK_S
+from harness.planning.run_options import TRACE_FILES, WRITE_BACK_S
 from harness.planning.subject import Subject
 from harness.planning.support import Support
 from nemeses.crash_points import PointPort
@@ -88,7 +88,9 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
             clock = FakeClock(home) if fake_clock else None
             disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
             binary = Binary(spec.bin, spec.args, spec.upgrade_from, spec.version)
-            runner = process(binary, piped=True, fake_clock=clock, disk=disk)
+            runner = process(
+                binary, piped=True, fake_clock=clock, disk=disk, traces_files=TRACE_FILES.of(spec)
+            )
             return Member(runner, StdioChannel(runner.pipes))
         protocol = partial(ProtocolProgram, name, builds, streams, str(home), python=sys.executable)
         if proxies is None:

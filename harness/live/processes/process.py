@@ -18,12 +18,14 @@ from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.faketime import FakeClock, library
 from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
+from harness.live.members.footprint import Start
 from harness.live.members.program import Program
 from harness.live.processes.orphans import Orphans, adopting
+from harness.live.processes.running_files import family_of, launched_files, running_files
 from harness.live.reaper import Reaper, end_strays, state
 from harness.live.third_party.sockets import unread_connections
 from harness.live.third_party.versioned_program import VersionedProgram
@@ -122,7 +124,7 @@ class ProcessRunner(LocalRunner):
 
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
-    and ``points`` intercepts its system calls.
+    ``points`` intercepts its system calls, and otherwise ``traces_files`` records each file that it reads.
     """
 
     writes_log = True
@@ -139,6 +141,7 @@ class ProcessRunner(LocalRunner):
         namespace: Namespace | None = None,
         disk: Lossy | None = None,
         points: Points | None = None,
+        traces_files: bool = False,
     ) -> None:
         super().__init__(name, folder, program, fake_clock)
         self._reaper = reaper
@@ -146,10 +149,16 @@ class ProcessRunner(LocalRunner):
         self._namespace = namespace
         self._disk = disk
         self._points = points
+        self._traces_files = traces_files
+        self._start: Start | None = None
+        """the latest start in the footprint; None for Splitbrain's own host"""
         self._data = folder / "data"
         self._mark = f"SPLITBRAIN_DATA={self._data}"
         """in the environment of all the node's processes, even of those that leave its process group"""
         self._enter = [] if namespace is None else namespace.prefix
+        self._network = "" if namespace is None else namespace.network
+        helpers = (self._enter and shutil.which(self._enter[0]), fake_clock and library())
+        self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
         self._pidfd = -1
         self._orphans = Orphans()
@@ -163,6 +172,15 @@ class ProcessRunner(LocalRunner):
 
     def local_pid(self) -> int | None:
         return None if self._process is None else self._process.pid
+
+    def note_files(self) -> None:
+        if self._start is None or not self.up:
+            return
+        family = family_of(self.pid, self._mark, self._network)
+        if self._points is not None:
+            family.discard(self.pid)  # it is intercept.py
+        for pid in family:
+            self._start.paths.update(running_files(pid))
 
     async def syncs(self) -> int | None:
         return None if self._disk is None else await self._disk.syncs()
@@ -184,6 +202,9 @@ class ProcessRunner(LocalRunner):
             await self._prepare_disk(self._disk)
         command = self.program.command(incarnation)
         record_launch(self.folder, command)
+        if not self.program.is_ours:
+            self._start = self.footprint.add_process(self.program.version)
+            self._start.paths.update(launched_files(command, self.program.directory, self._environment()))
         if command:
             check_interpreter(command[0], f"node {self.name}")
         if self._disk is not None and incarnation == 1:
@@ -213,8 +234,8 @@ class ProcessRunner(LocalRunner):
             log = stack.enter_context((self.folder / "stderr.log").open("ab"))
             inherited = []
             watch = None
-            if self._disk is not None and self._points is None and command:
-                watch = stack.enter_context(self._watched(command[0]))
+            if self._points is None and command:
+                watch = stack.enter_context(self._watched(command[0], traced=self._traces_files))
             if self.fake_clock is not None:
                 command = [*self.fake_clock.prefix, *command]
             if self._points is not None:
@@ -246,14 +267,19 @@ class ProcessRunner(LocalRunner):
         if watch is not None:
             watch()
 
-    def _watched(self, program: str) -> AbstractContextManager[Callable[[], None] | None]:
+    def _watched(
+        self, program: str, *, traced: bool = False
+    ) -> AbstractContextManager[Callable[[], None] | None]:
+        if self._disk is None and not traced:
+            return nullcontext()
         from harness.live.faults import cache_calls  # noqa: PLC0415 (it loads only on Unix)
 
-        return cache_calls.watched(self._data, program)
+        trace = cache_calls.FileTrace(self._start, self.footprint.helpers) if traced and self._start else None
+        return cache_calls.watched(None if self._disk is None else self._data, program, trace)
 
     def exec(self, argv: list[str]) -> str:
         """The program has the node's network and variables, so it is ended with the node's other processes."""
-        with nullcontext() if self._disk is None else self._watched(argv[0]) as watch:
+        with self._watched(argv[0]) as watch:
             ran = subprocess.run(
                 [*self._enter, *argv],
                 stdin=subprocess.DEVNULL,
@@ -283,6 +309,7 @@ class ProcessRunner(LocalRunner):
             return
         with adopting():
             self._find_family()
+            self.note_files()
             self._signal(signal.SIGTERM)
             await self._kill_after_grace()
             await self._orphans.reap()
@@ -300,6 +327,7 @@ class ProcessRunner(LocalRunner):
         if self._may_have_children:
             self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
         self._find_family()
+        self.note_files()
         self._signal(signal.SIGKILL)
         self._orphans.kill()
 
@@ -315,8 +343,7 @@ class ProcessRunner(LocalRunner):
         status = self._process.wait()
         self._reaper.forget(self.pid)
         if not self.program.is_ours:
-            network = "" if self._namespace is None else self._namespace.network
-            self._orphans.add(end_strays(self._mark, network))
+            self._orphans.add(end_strays(self._mark, self._network))
         self._report_exit(status)
 
     def _release(self) -> None:

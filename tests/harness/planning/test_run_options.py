@@ -38,6 +38,7 @@ VALUES = {
     "init_timeout_s": 60,
     "write_back_s": 30,
     "count_syncs": True,
+    "trace_files": True,
     "base_image": "debian",
     "image": "redis",
     "links": "gateway",
@@ -69,7 +70,7 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         ({}, SIMULATED),
         ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
         ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
-        ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s", "count_syncs"}),
+        ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}),
         (
             {"env": "docker", "system": "redis", "always": ["checks.py:sound"]},
             {*THIRD_PARTY, "base_image", "image", "eventually_s", "settling_s", "check_timeout_s"},

@@ -117,6 +117,7 @@ def test_the_call_numbers_are_those_of_the_kernel(machine: str, header: str) -> 
     defined = {(row[1], int(row[2])) for row in rows if len(row) == 3 and row[2].isdigit()}
     own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine, locks=True).items()}
     own |= {(f"__NR_{name}", number) for number, name in intercept.cache_calls_of(machine).items()}
+    own |= {(f"__NR_{call[0]}", number) for number, call in intercept.file_calls_of(machine).items()}
     assert own | {("__NR_seccomp", intercept.MACHINES[machine][2])} <= defined
 
 

@@ -1,0 +1,74 @@
+"""Finds the files that a node's processes are running, in /proc.
+
+Those files are not touched, because they may be on a file system that a fault has stalled.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from harness.live.reaper import is_stray
+
+SEPARATORS = re.compile(r"""[\s=:,;&|()<>'"]+""")
+"""what surrounds a path inside an argument, as in ``--config=FILE``, a class path or a shell command"""
+EXECUTABLE_MAPPING = re.compile(rb"^\S+ ..x. \S+ \S+ \S+ +(/.*)$", re.MULTILINE)
+PARENT, GROUP, START_TIME = 1, 2, 19
+"""fields of /proc/PID/stat, counted from 0 after the name"""
+
+
+def launched_files(command: Sequence[str], directory: Path | None, variables: Mapping[str, str]) -> set[str]:
+    """Return the paths that a command may name, if it starts in ``directory`` with these environment variables."""
+    start = Path(directory or "").absolute()
+    paths = set(_named(command, str(start)))
+    if command and os.sep not in command[0]:
+        search = os.pathsep.join(str(start / place) for place in os.get_exec_path(variables))
+        paths.update(filter(None, [shutil.which(command[0], path=search)]))
+    return paths
+
+
+def running_files(pid: int) -> set[str]:
+    """Return a process's executable, its libraries, and the paths that its command line may name."""
+    paths = set()
+    with suppress(OSError):  # the process has exited, or belongs to another user
+        paths.add(str(Path(f"/proc/{pid}/exe").readlink()))
+        paths.update(map(os.fsdecode, EXECUTABLE_MAPPING.findall(_read(pid, "maps"))))
+        words = os.fsdecode(_read(pid, "cmdline")).split("\0")
+        paths.update(_named(words, str(Path(f"/proc/{pid}/cwd").readlink())))
+    return paths
+
+
+def family_of(leader: int, mark: str, network: str) -> set[int]:
+    """Return a node's first process, its group, its daemons (see ``end_strays``) and all their descendants."""
+    stats = dict(_stats())
+    if leader not in stats:
+        return set()
+    began = int(stats[leader][START_TIME])
+    parents = {pid: int(stat[PARENT]) for pid, stat in stats.items() if int(stat[START_TIME]) >= began}
+    family = {pid for pid in parents if int(stats[pid][GROUP]) == leader or is_stray(pid, mark, network)}
+    while children := {pid for pid, parent in parents.items() if parent in family} - family:
+        family |= children
+    return family
+
+
+def _stats() -> Iterator[tuple[int, list[bytes]]]:
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):  # noqa: PTH208 (faster)
+        with suppress(OSError):
+            if fields := _read(pid, "stat").rpartition(b")")[2].split():
+                yield pid, fields
+
+
+def _read(pid: int, name: str) -> bytes:
+    with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123 (faster)
+        return file.read()
+
+
+def _named(command: Sequence[str], directory: str) -> Iterator[str]:
+    """Yield each word and each part of a word as a path. A program without a slash is not in ``directory``."""
+    for word in command if command and os.sep in command[0] else command[1:]:
+        for name in filter(None, {word, *SEPARATORS.split(word)}):
+            yield os.path.join(directory, name)  # noqa: PTH118 (faster)
