@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from statistics import median
-from typing import NamedTuple
+from typing import Any, TypeVar
 
 from msgspec.inspect import Field, StructType, Type, type_info
 from msgspec.structs import astuple, replace
@@ -17,21 +17,21 @@ from harness.campaigns.jobs import Batch, Failure, results
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.worker_pool import LocalPool
 from harness.comparing import sentences, sequential
-from harness.comparing.comparison import Answer as Result
+from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
-from harness.comparing.metrics import parse_tolerances as parse_tolerances  # noqa: PLC0414  for the command
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
+from harness.gating import cost_trials
 from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.cost_trials import NOT_WORSE, STALLS, UNDECIDED, WORSE, Ranking, Result, Trial
 from harness.gating.edits import Edit
 from harness.gating.resources import comparison as resources
 from harness.gating.resources.comparison import LongTrial
-from harness.gating.resources.long_runs import Usage, long_setups, measure_pair
-from harness.gating.resources.stress_runs import measure_stress
+from harness.gating.resources.long_runs import long_setups, measure_pair
 from harness.gating.resources.stress_setups import stress_setups
 from harness.gating.resources.stress_trials import StressTrials
 from harness.gating.scenarios import REPAIR_MESSAGES, Key, Measurements, measure
-from harness.gating.setups import Setup, setups
+from harness.gating.setups import setups
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
@@ -50,22 +50,59 @@ FIELD_BYTES = 20
 COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
 FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
 """Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
-STALLS: Key = ("stalls", "")
 HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 
+T = TypeVar("T")
 Pair = tuple[Measurements, Measurements]
-AnyPair = Pair | tuple[Usage, Usage]
 Series = dict[Key, list[sequential.Pair]]
 
 
-class _Rule(NamedTuple):
-    """How series are judged: the user's percentages, the room for new fields, and the level of each test."""
+@dataclass(eq=False, kw_only=True)
+class _ShortTrial(Trial[Measurements]):
+    """Short runs, whose series get a rank test each time that the wanted number of pairs is reached."""
 
-    tolerances: Mapping[str, float]
+    peers: list[_ShortTrial]
+    """all short trials, including this one"""
     field_bytes: int
-    sure: float
+    """the room for new fields in each message"""
+    _looks_worse: bool = False
 
-    def tolerance(self, key: Key, series: Series) -> float:
+    @property
+    def urgency(self) -> tuple[int, int]:
+        """A first interval for everything comes first, then what looks worst, then the fewest pairs."""
+        if self.wanted <= LOOKS[1]:
+            return 0, self.wanted
+        return (1, 0) if self._looks_worse and self.wanted <= sequential.PATIENCE else (2, self.wanted)
+
+    def add(self, number: int, pair: Pair) -> None:
+        self.pairs[number] = pair
+        if pair[0] != pair[1]:
+            for trial in self.peers:
+                if max(trial.begun, trial.wanted) < IDENTICAL and not trial.error:
+                    trial.wanted, trial.results = IDENTICAL, {}
+        if len(self.pairs) == self.wanted:
+            self.look()
+
+    def look(self, *, last: bool = False) -> None:
+        """Test the open series, and decide how many pairs are wanted next."""
+        pairs = [self.pairs[number] for number in sorted(self.pairs)]
+        last = last or len(pairs) >= LOOKS[-1]
+        is_identical = all(old.digest == new.digest for old, new in pairs)
+        series, sure = _series(pairs), sequential.level(SERIES_MAX * len(self.peers))
+        compared = [key for key in series if key[0] in METRICS]
+        self._looks_worse = False
+        for key in filter(self.is_open, compared):
+            metric, values = METRICS[key[0]], series[key]
+            metric = replace(metric, least=FLOORS.get(metric.name, metric.least))
+            tested = sequential.look(metric, values, self._tolerance(key, series), sure, last=last)
+            if is_identical and all(old == new for old, new in values):
+                tested = sequential.unchanged(tested)
+            self._looks_worse |= tested.outcome == "unsure" and (tested.low or 0) > tested.tolerance
+            self.results[key] = self._located(tested, key[1])
+        is_over = last or not any(map(self.is_open, compared)) or self.results[STALLS, ""].outcome == WORSE
+        self.wanted = 0 if is_over else next(size for size in LOOKS if size > len(pairs))
+
+    def _tolerance(self, key: Key, series: Series) -> float:
         name, when = key
         tolerance = METRICS[name].allowed(self.tolerances)
         if name not in COUNTED_BY or name in self.tolerances:
@@ -73,49 +110,11 @@ class _Rule(NamedTuple):
         size, messages = (median(old for old, _ in series[one, when]) for one in (name, COUNTED_BY[name]))
         return tolerance + round(self.field_bytes * messages / size, 2) if size else tolerance
 
-
-@dataclass
-class _Trial:
-    """The pairs of runs of one setup, and the latest result for each of its series of values."""
-
-    setup: Setup
-    pairs: dict[int, Pair] = field(default_factory=dict)
-    begun: int = 0
-    wanted: int = 1
-    """the number of pairs at the next look; 0 if no more are needed"""
-    results: dict[Key, Result] = field(default_factory=dict)
-    error: str = ""
-
-    def is_open(self, key: Key) -> bool:
-        return key not in self.results or self.results[key].outcome == "unsure"
-
-    @property
-    def urgency(self) -> tuple[int, int]:
-        """Lower comes first: a first interval for everything, then what looks worst, then the fewest pairs."""
-        if self.wanted <= LOOKS[1]:
-            return 0, self.wanted
-        is_worse = any(r.outcome == "unsure" and (r.low or 0) > r.tolerance for r in self.results.values())
-        return (1, 0) if is_worse and self.wanted <= sequential.PATIENCE else (2, self.wanted)
-
-    def look(self, rule: _Rule, *, last: bool = False) -> None:
-        """Test the open series, and decide how many pairs are wanted next."""
-        pairs = [self.pairs[number] for number in sorted(self.pairs)]
-        last = last or len(pairs) >= LOOKS[-1]
-        is_identical = all(old.digest == new.digest for old, new in pairs)
-        series = _series(pairs)
-        compared = [key for key in series if key[0] in METRICS]
-        for key in filter(self.is_open, compared):
-            metric, values = METRICS[key[0]], series[key]
-            metric = replace(metric, least=FLOORS.get(metric.name, metric.least))
-            result = sequential.look(metric, values, rule.tolerance(key, series), rule.sure, last=last)
-            is_same = is_identical and all(old == new for old, new in values)
-            self.results[key] = sequential.unchanged(result) if is_same else result
-        is_over = last or not any(map(self.is_open, compared)) or self.results[STALLS].outcome == "worse"
-        self.wanted = 0 if is_over else next(size for size in LOOKS if size > len(pairs))
-
-    def stall(self, side: int) -> str:
-        """Return why the first run of a version that stalled did so."""
-        return next((pair[side].stall for _, pair in sorted(self.pairs.items()) if pair[side].stall), "")
+    def _located(self, tested: Tested, when: str) -> Result:
+        if tested.name != STALLS:
+            return _result(tested, f"{when} on {self.setup.cluster}".strip())
+        result = _result(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}")
+        return result._replace(change=(result.new - result.old) / result.pairs, source=self.stall(1))
 
 
 def answer(inquiry: Inquiry, tolerances: Mapping[str, float], changed: Sequence[Edit] = ()) -> Answer:
@@ -124,98 +123,76 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float], changed: Sequence[
     The statements of ``changed`` must have probes.
     """
     old, new = inquiry.systems
-    trials = [_Trial(setup) for setup in setups(inquiry.spec, inquiry.base, old, new)]
-    if not trials:
+    chosen = setups(inquiry.spec, inquiry.base, old, new)
+    if not chosen:
         why = "no workload runs on both versions"
         return Answer(summary="Performance was not measured.", undecided=why)
-    has_new_field = _fields(new) > _fields(old)
-    rule = _Rule(tolerances, FIELD_BYTES * has_new_field, sequential.level(SERIES_MAX * len(trials)))
-    long = [LongTrial(setup) for setup in long_setups([trial.setup for trial in trials], inquiry.base, old)]
+    field_bytes = FIELD_BYTES if _fields(new) > _fields(old) else 0
+    short: list[_ShortTrial] = []
+    short += [
+        _ShortTrial(one, _short_pair, tolerances, peers=short, field_bytes=field_bytes) for one in chosen
+    ]
+    long = [LongTrial(setup, measure_pair, tolerances) for setup in long_setups(chosen, inquiry.base, old)]
     inquiry.note(
-        f"measuring both versions in {count(len(trials) + len(long), 'setup')}, and then under faults"
+        f"measuring both versions in {count(len(short) + len(long), 'setup')}, and then under faults"
     )
-    stress = StressTrials(stress_setups(inquiry, [trial.setup for trial in long]), changed)
-    _run_pairs(inquiry, trials, long, stress, rule)
-    unmeasured = list(_unmeasured([*trials, *long]))
+    stress = StressTrials(stress_setups(inquiry, [trial.setup for trial in long]), changed, tolerances)
+    _run_pairs(inquiry, [*long, *short, *stress.all], stress.update)
+    unmeasured = list(_unmeasured([*short, *long]))
     long = [*(trial for trial in stress.all if trial.pairs), *long]
-    for trial in trials:
+    for trial in short:
         if trial.pairs and (trial.wanted or trial.error):
-            trial.look(rule, last=True)
+            trial.look(last=True)
+    of_short = (result for trial in short for result in trial.results.values())
+    ranking = cost_trials.ranked([*of_short, *resources.worst(long).values()])
+    shown = (worst for worst, *_ in ranking.values() if worst.metric != STALLS or worst.new)
+    warnings = [*resources.possible_leaks(long, new), *unmeasured, *stress.errors()]
     return Answer(
-        summary=_summary(trials, long, len(stress.unfinished)),
-        findings=[
-            *_slowdowns(trials),
-            *resources.findings(long),
-            *resources.possible_leaks(long, new),
-            *unmeasured,
-            *stress.errors(),
-        ],
+        summary=_summary(short, long, ranking, len(stress.unfinished)),
+        findings=[*cost_trials.slowdowns(ranking), *warnings],
         weak=stress.weaknesses(),
-        undecided=_undecided(trials) or resources.undecided(long),
-        table=[HEADINGS, *_rows(trials), *resources.rows(long)],
+        undecided=cost_trials.undecided([*short, *long], ranking),
+        table=[HEADINGS, *(result.row() for result in shown)],
     )
 
 
-def _run_pairs(
-    inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], stress: StressTrials, rule: _Rule
-) -> None:
+def _run_pairs(inquiry: Inquiry, trials: Sequence[Trial[Any]], after_pair: Callable[[], None]) -> None:
     """Give the trials the pairs that they want, while there is time."""
-    running: dict[str, tuple[_Trial | LongTrial, int]] = {}
-    everything: list[_Trial | LongTrial] = [*long, *trials, *stress.all]
+    running: dict[str, tuple[Trial[Any], int]] = {}
     stress_s, stress_until = STRESS_SHARE * inquiry.left_s(), math.inf
 
     def next_pair() -> Batch | None:
         nonlocal stress_until
-        late = [trial for trial in stress.all if not trial.begun and time.monotonic() > stress_until]
-        waiting = [trial for trial in everything if trial.begun < trial.wanted and trial not in late]
+        waiting = [trial for trial in trials if trial.begun < trial.wanted]
+        if time.monotonic() > stress_until:
+            waiting = [trial for trial in waiting if trial.begun or not trial.is_optional]
         if not waiting or inquiry.left_s() <= 0:
             return None
         trial = min(waiting, key=lambda trial: trial.urgency)
-        name = f"{trial.setup}, pair {trial.begun}"
-        if isinstance(trial, LongTrial) and trial.is_optional:
-            name += f" of setup {stress.all.index(trial)}"  # some differ only in their settings
+        if trial.is_optional:
             stress_until = min(stress_until, time.monotonic() + stress_s)
+        name = f"{trial.setup}, pair {trial.begun}{trial.suffix}"
         running[name] = trial, trial.begun
         trial.begun += 1
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
-        measured = partial(_measurer(trial, stress), spec, trial.setup.scenario, inquiry.base)
+        measured = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
         return Batch(name, partial(_pair, measured, inquiry.left_s()), spec)
 
     with LocalPool(inquiry.jobs) as pool:
         for batch, pair in results(pool, next_pair):
             trial, number = running.pop(batch.name)
-            if pair is None:
-                continue
             if isinstance(pair, Failure):
                 trial.error, trial.wanted = pair.message, 0
-            elif isinstance(trial, LongTrial):
-                trial.add_in_turn(number, pair, rule.tolerances)
-                stress.drop_needless()
-            else:
-                trial.pairs[number] = pair
-                if pair[0] != pair[1]:
-                    _want_second_pairs(trials)
-                if len(trial.pairs) == trial.wanted:
-                    trial.look(rule)
-
-
-def _want_second_pairs(trials: list[_Trial]) -> None:
-    for trial in trials:
-        if max(trial.begun, trial.wanted) < IDENTICAL and not trial.error:
-            trial.wanted, trial.results = IDENTICAL, {}
-
-
-def _measurer(trial: _Trial | LongTrial, stress: StressTrials) -> Callable[[RunSpec, str, str], AnyPair]:
-    if isinstance(trial, _Trial):
-        return _short_pair
-    return partial(measure_stress, ignored=stress.ignored(trial)) if trial.is_optional else measure_pair
+            elif pair is not None:
+                trial.add(number, pair)
+                after_pair()
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
     return measure(replace(spec, version=base), scenario), measure(spec, scenario)
 
 
-def _pair(measured: Callable[[], AnyPair], left_s: float) -> AnyPair | Failure | None:
+def _pair(measured: Callable[[], T], left_s: float) -> T | Failure | None:
     """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
     end = time.monotonic() + left_s
     try:
@@ -231,7 +208,7 @@ def _pair(measured: Callable[[], AnyPair], left_s: float) -> AnyPair | Failure |
 
 def _series(pairs: list[Pair]) -> Series:
     """Return the values that both runs of a pair have, by metric and circumstances."""
-    series: Series = {STALLS: [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
+    series: Series = {(STALLS, ""): [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
     for old, new in pairs:
         for key, value in old.values.items():
             if key in new.values:
@@ -258,68 +235,7 @@ def _fields(system: SystemUnderTest) -> int:
     return fields
 
 
-@dataclass(frozen=True)
-class _Row:
-    trial: _Trial
-    when: str
-    result: Result
-
-    @property
-    def where(self) -> str:
-        setup = self.trial.setup
-        when = f"in the scenario {setup.scenario!r}" if self.result.unit == "runs" else self.when
-        return f"{when} on {setup.cluster}".strip()
-
-    @property
-    def excess(self) -> float:
-        result = self.result
-        if result.unit == "runs":
-            return 1 + (result.second - result.first) / result.runs[0]
-        return (1 + (result.change or 0.0)) / (1 + result.tolerance)
-
-    @property
-    def badness(self) -> tuple[bool, bool, float]:
-        return self.result.outcome == "worse", self.result.outcome == "unsure", self.excess
-
-    def __str__(self) -> str:
-        result = self.result
-        values = f"from {sentences.figure(result, 0)} to {sentences.figure(result, 1)}"
-        return ": ".join(
-            filter(None, [f"{result.words} {self.where} went {values}", sentences.change(result)])
-        )
-
-
-def _by_metric(trials: list[_Trial]) -> dict[str, list[_Row]]:
-    """Return the results of each metric that was measured, the worst first."""
-    found: dict[str, list[_Row]] = {name: [] for name in OF_SIMULATIONS}
-    for trial in trials:
-        for (name, when), result in trial.results.items():
-            found[name].append(_Row(trial, when, result))
-    return {
-        name: sorted(rows, key=lambda row: row.badness, reverse=True) for name, rows in found.items() if rows
-    }
-
-
-def _slowdowns(trials: list[_Trial]) -> Iterator[Finding]:
-    for name, (worst, *others) in _by_metric(trials).items():
-        result = worst.result
-        if result.outcome != "worse":
-            continue
-        details = [str(row) for row in others if row.result.outcome == "worse"]
-        if result.unit == "runs":
-            text = (
-                f"The protocol stalled {worst.where} in {sentences.figure(result, 1)} runs, and the base in "
-                f"{result.first:.0f}: {worst.trial.stall(1)}."
-            )
-            yield Finding(text=text, key=name, details=details)
-        else:
-            text = f"The {worst}. The tolerance is {100 * result.tolerance:.4g} %."
-            yield Finding(
-                text=text, key=name, percent=round(100 * (result.change or 0.0), 1), details=details
-            )
-
-
-def _unmeasured(trials: list[_Trial | LongTrial]) -> Iterator[Finding]:
+def _unmeasured(trials: Sequence[Trial[Any]]) -> Iterator[Finding]:
     """Warn of the scenarios that the base does not get through."""
     stalled = [trial for trial in trials if trial.pairs and all(old.stall for old, _ in trial.pairs.values())]
     if stalled:
@@ -330,58 +246,41 @@ def _unmeasured(trials: list[_Trial | LongTrial]) -> Iterator[Finding]:
         )
 
 
-def _undecided(trials: list[_Trial]) -> str:
-    """Say what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
-    if failed := next((trial for trial in trials if trial.error), None):
-        return f"{failed.setup} was not measured: {failed.error}"
-    if missing := [str(trial.setup) for trial in trials if not trial.pairs]:
-        return f"time ran out before these were measured: {listing(missing, 3)}; allow more minutes"
-    metrics = _by_metric(trials)
-    if metrics.keys() == {STALLS[0]}:
-        return f"no scenario ran to its end on both versions: {trials[0].stall(1) or trials[0].stall(0)}"
-    rows = []
-    for worst, *others in metrics.values():
-        rivals = [row for row in others if worst.result.outcome == "worse" and row.excess > worst.excess]
-        rows += [row for row in (worst, *rivals) if row.result.outcome == "unsure"][:1]
-    if not rows:
-        return ""
-    row = max(rows, key=lambda row: row.badness)
-    pairs = count(row.result.runs[0], "pair")
-    if row.result.runs[0] < LOOKS[0] and row.result.second <= row.result.first:
-        return f"time ran out after {pairs} of runs for {row.trial.setup}; allow more minutes"
-    more = f", along with {count(len(rows) - 1, 'other metric')}" if rows[1:] else ""
-    return f"the {row}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
+def _result(tested: Tested, where: str) -> Result:
+    return Result(
+        metric=tested.name,
+        where=where,
+        old=tested.first,
+        new=tested.second,
+        change=tested.change or 0.0,
+        figures=(sentences.figure(tested, 0), sentences.figure(tested, 1), sentences.change(tested)),
+        tolerance=tested.tolerance,
+        pairs=tested.runs[0],
+        outcome={"same": NOT_WORSE, "unsure": UNDECIDED}.get(tested.outcome, tested.outcome),
+    )
 
 
-def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
-    """Yield the worst result of each metric."""
-    for row, *_ in _by_metric(trials).values():
-        if row.result.unit != "runs" or row.result.second:
-            yield table_row(row.result, row.where)
-
-
-def table_row(result: Result, where: str, *, decides: bool = True) -> list[str]:
+def table_row(tested: Tested, where: str, *, decides: bool = True) -> list[str]:
     """Return the cells under ``HEADINGS``. A metric that never ``decides`` has no tolerance and no outcome."""
-    values = (sentences.figure(result, side) for side in (0, 1))
-    tolerance = f"{100 * result.tolerance:.4g} %"
-    outcome = {"same": "not worse", "unsure": "undecided"}.get(result.outcome, result.outcome)
+    *measured, tolerance, pairs, outcome = _result(tested, where).row()
     if not decides:
         tolerance, outcome = "none", "only shown"
-    return [result.name, where, *values, sentences.change(result), tolerance, str(result.runs[0]), outcome]
+    return [*measured, tolerance, pairs, outcome]
 
 
-def _summary(trials: list[_Trial], long: list[LongTrial], late: int) -> str:
-    pairs = [pair for trial in trials for pair in trial.pairs.values()]
-    measured = [*_by_metric(trials), *resources.worst(long)]
+def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, late: int) -> str:
+    pairs = [pair for trial in short for pair in trial.pairs.values()]
     long = [trial for trial in long if trial.is_compared or not trial.is_optional]
     usages = [pair for trial in long for pair in trial.pairs.values()]
-    total = len(pairs) + len(usages)
+    trials: list[Trial[Any]] = [*short, *long]
     has_same_backlogs = all(old.sent_bytes == new.sent_bytes for old, new in usages)
-    sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
-    absent = [name for name in OF_SIMULATIONS if name not in measured]
+    sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in short})])
+    workloads = sorted({trial.setup.spec.workload for trial in trials if trial.pairs})
+    absent = [name for name in OF_SIMULATIONS if name not in ranking]
     return (
-        f"Compared {count(len(measured), 'metric')} in {count(total, 'pair')} of simulated runs, "
-        f"spread over {count(len(trials) + len(long), 'setup')} on {sizes} nodes"
+        f"Compared {count(len(ranking), 'metric')} in {count(len(pairs) + len(usages), 'pair')} of simulated runs"
+        + (f" of {listing(workloads, len(workloads))}" if workloads else "")
+        + f", spread over {count(len(trials), 'setup')} on {sizes} nodes"
         + (
             "; traffic, syncs and times were the same"
             if pairs and has_same_backlogs and all(old == new for old, new in pairs)

@@ -70,6 +70,9 @@ class Usage:
         return all(mine == theirs for mine, theirs in zip(self.digests, other.digests, strict=False))
 
 
+Pair = tuple[Usage, Usage]
+
+
 class _Least:
     """Makes the smallest choice each time (``Draws``)."""
 
@@ -268,7 +271,7 @@ class LongRun(Run):
         return Sizes(self._operations, memory, snapshots, disk)
 
 
-def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]:
+def measure_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
     """Run a scenario on the base and on the working tree. Raises UsageError if one cannot be loaded."""
     old = _measure(replace(spec, version=base), scenario, None)
     return old, _measure(spec, scenario, old)

@@ -13,7 +13,7 @@ from harness.comparing.metrics import TOLERANCE
 from harness.gating.definitions import has_limit
 from harness.gating.resources.differences import backlog_growth, leak
 from harness.gating.resources.leaks import Sizes, gaining
-from harness.gating.resources.long_runs import LongRun, Usage
+from harness.gating.resources.long_runs import LongRun, Pair, Usage
 from harness.gating.resources.memory import OBJECT_BYTES, Holder
 from harness.gating.resources.troubles import BACKLOGS, MANY_MEMBERS, NEW_MEMBERS, TROUBLES
 from harness.gating.resources.work import WorkCounter
@@ -28,8 +28,6 @@ ROUND_REQUESTS = 6
 BEYOND_CHANCE = 4
 """If the versions' steps differ, an attribute of the base counts once it is this many times as large."""
 TIMERS, FILES = Holder("node", "timers"), Holder("node", "files")
-
-Pair = tuple[Usage, Usage]
 
 
 class _StressRun(LongRun):

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from functools import partial
 
 from harness.gating import untested
 from harness.gating.answers import Finding
+from harness.gating.cost_trials import WORSE
 from harness.gating.edits import TOP_LEVEL, Edit
-from harness.gating.resources.comparison import WORSE, LongTrial
+from harness.gating.resources.comparison import LongTrial
+from harness.gating.resources.stress_runs import measure_stress
 from harness.gating.resources.stress_setups import StressSetups
 from harness.gating.resources.troubles import BACKLOGS
 from nemeses.phrases import count
@@ -16,16 +19,22 @@ from nemeses.phrases import count
 class StressTrials:
     """The setups' trials. The statements of ``changed`` must have probes. Without edits, all usual setups run."""
 
-    def __init__(self, setups: StressSetups, changed: Sequence[Edit]) -> None:
-        self._usual = [LongTrial(setup, is_optional=True) for setup in setups.usual]
-        self.all = [*self._usual, *(LongTrial(setup, is_optional=True) for setup in setups.further)]
+    def __init__(
+        self, setups: StressSetups, changed: Sequence[Edit], tolerances: Mapping[str, float]
+    ) -> None:
+        self.all = [
+            LongTrial(setup, measure_stress, tolerances, is_optional=True, suffix=f" of setup {number}")
+            for number, setup in enumerate((*setups.usual, *setups.further))
+        ]
+        self._usual = self.all[: len(setups.usual)]
         self._statements = len(untested.statements(changed))
         # A constant or a deletion has an effect although no changed statement runs.
         self._is_traceable = bool(changed) and not any(
             edit.function == TOP_LEVEL or edit.gaps or edit.is_deleted for edit in changed
         )
+        self.update()
 
-    def ignored(self, trial: LongTrial) -> set[int] | None:
+    def _ignored(self, trial: LongTrial) -> set[int] | None:
         """Return the changed statements that are no reason to compare a setup; None if it needs no reason."""
         if trial.pairs:
             return None
@@ -33,13 +42,18 @@ class StressTrials:
             return set() if self._is_traceable else None
         return self._executed(self._alike(trial))
 
-    def drop_needless(self) -> None:
-        """Give up the trials that can add nothing: one of their kind has failed, or no statement is left for them."""
-        for trial in (one for one in self.all if one.wanted and not one.begun):
-            alike = self._alike(trial)
-            has_failed = any(result.outcome == WORSE for one in alike for result in one.results.values())
-            if has_failed or (trial not in self._usual and len(self._executed(alike)) >= self._statements):
+    def update(self) -> None:
+        """Tell each trial what the pairs so far have executed, and give up those that can add nothing."""
+        for trial in self.all:
+            trial.measure = partial(measure_stress, ignored=self._ignored(trial))
+            if not trial.begun and self._is_needless(trial):
                 trial.wanted = 0
+
+    def _is_needless(self, trial: LongTrial) -> bool:
+        """Return whether one of its kind has failed, or no statement is left for it."""
+        alike = self._alike(trial)
+        has_failed = any(result.outcome == WORSE for one in alike for result in one.results.values())
+        return has_failed or (trial not in self._usual and len(self._executed(alike)) >= self._statements)
 
     @property
     def unfinished(self) -> list[LongTrial]:

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.comparing.metrics import RESOURCES
+from harness.comparing.metrics import RESOURCES, parse_tolerances
 from harness.errors import UsageError
 from harness.gating import performance
 from harness.gating.answers import Answer, Inquiry
+from harness.gating.cost_trials import ranked, undecided
 from harness.gating.scenarios import Measurements, measure
 from harness.gating.setups import setups
 from harness.planning.spec import RunSpec
@@ -58,6 +59,7 @@ def test_sending_the_whole_state_is_found(ask) -> None:
     assert finding.percent > 50
     assert mentions(finding.text, "bytes per operation", "steady load", "3 nodes")
     assert [row[0] for row in found.table if row[-1] == "worse"] == ["bytes"]
+    assert "simulated runs of or-set," in found.summary
 
 
 @pytest.mark.nightly
@@ -84,18 +86,20 @@ def test_no_time_is_no_pass(ask) -> None:
 def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reason) -> None:
     old = Measurements({("latency_p50", ""): 0.01}, stall="", digest=1)
     new = Measurements({("latency_p50", ""): latency}, stall="", digest=2)
-    trial = performance._Trial(setups_of("raft", str(ROOT))[0], dict.fromkeys(range(3), (old, new)))
-    trial.look(performance._Rule({}, 0, 0.001), last=True)
-    assert reason in performance._undecided([trial])
+    setup, pairs = setups_of("raft", str(ROOT))[0], dict.fromkeys(range(3), (old, new))
+    trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
+    trial.peers.append(trial)
+    trial.look(last=True)
+    assert reason in undecided([trial], ranked(trial.results.values()))
 
 
 def test_tolerances_are_validated() -> None:
-    assert performance.parse_tolerances(["bytes=30", "failover=12.5%"]) == {"bytes": 30, "failover": 12.5}
-    general = performance.parse_tolerances(["bytes=30", "5"])
+    assert parse_tolerances(["bytes=30", "failover=12.5%"]) == {"bytes": 30, "failover": 12.5}
+    general = parse_tolerances(["bytes=30", "5"])
     assert (general["bytes"], general["syncs"]) == (30, 5)
     for text in ("byte=3", "bytes=", "bytes=-1", "bytes=nan", "=3", "stalls=3", "gap=3", "bytes"):
         with pytest.raises(UsageError, match="--tolerance"):
-            performance.parse_tolerances([text])
+            parse_tolerances([text])
 
 
 @pytest.mark.nightly

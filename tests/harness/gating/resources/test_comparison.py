@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from harness.gating.cost_trials import ranked, slowdowns, undecided
 from harness.gating.resources import comparison, long_runs
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.leaks import Sizes
@@ -21,6 +22,10 @@ from tests.text import mentions
 DELTA_SET = "benchmarks/protocols/delta_set.py"
 JOIN, FIELD = "self.set.join(news)\n", "self.token = 0\n"
 NEW_FIELD = FIELD, f"{FIELD}        self.recent = []\n"
+
+
+def ranking(trial):
+    return ranked(comparison.worst([trial]).values())
 
 
 def after_join(statement):
@@ -49,15 +54,13 @@ def compare(tmp_path):
             )
         old = under_test(replace(spec, version=base))
         short = setups(spec, base, old, under_test(spec))
-        trial = LongTrial(next(one for one in long_setups(short, base, old) if one.scenario == scenario))
-        while len(trial.pairs) < trial.wanted:
-            trial.add(
-                *measure_pair(replace(trial.setup.spec, seed=len(trial.pairs) + 1), scenario, base),
-                tolerances,
-            )
+        setup = next(one for one in long_setups(short, base, old) if one.scenario == scenario)
+        trial = LongTrial(setup, measure_pair, tolerances)
+        while (number := len(trial.pairs)) < trial.wanted:
+            trial.add(number, measure_pair(replace(setup.spec, seed=number + 1), scenario, base))
         assert trial.results
-        assert not comparison.undecided([trial])
-        return {finding.key: finding for finding in comparison.findings([trial])}
+        assert not undecided([trial], ranking(trial))
+        return {finding.key: finding for finding in slowdowns(ranking(trial))}
 
     return run
 
@@ -101,8 +104,8 @@ def test_a_leak_beside_a_growing_attribute_gets_a_warning(limit, warnings):
     large, small = Holder("Replica", "log"), Holder("Replica", "set")
     old = [Sizes(n, Counter({large: 900 * n}), 0, 0) for n in range(16)]
     new = [one._replace(memory=one.memory + Counter({small: 16 * min(limit, one.operations)})) for one in old]
-    trial = LongTrial(Setup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))))
-    trial.add(Usage(sizes=old), Usage(sizes=new), {})
+    trial = LongTrial(Setup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))), measure_pair, {})
+    trial.add(0, (Usage(sizes=old), Usage(sizes=new)))
     found = comparison.possible_leaks([trial], under_test(trial.setup.spec))
     assert [bool(one.places) for one in found] == [True] * warnings
 
@@ -122,15 +125,15 @@ def disk(size, digest):
     ],
 )
 def test_an_increase_must_recur_unless_the_steps_were_the_same(sizes, digest, tolerances, outcome):
-    trial = LongTrial(Setup(GROWING, RunSpec()))
-    for size in sizes:
-        trial.add(disk(1, 0), disk(size, digest), tolerances)
+    trial = LongTrial(Setup(GROWING, RunSpec()), measure_pair, tolerances)
+    for number, size in enumerate(sizes):
+        trial.add(number, (disk(1, 0), disk(size, digest)))
     assert comparison.worst([trial])["disk_bytes"].outcome == outcome
-    assert bool(comparison.undecided([trial])) == (trial.wanted > len(sizes)) == (outcome == "undecided")
+    assert bool(undecided([trial], ranking(trial))) == (trial.wanted > len(sizes)) == (outcome == "undecided")
 
 
 def test_a_change_that_stalls_does_not_pass():
-    trial = LongTrial(Setup(GROWING, RunSpec()))
+    trial = LongTrial(Setup(GROWING, RunSpec()), measure_pair, {})
     while len(trial.pairs) < trial.wanted:
-        trial.add(disk(1, 0), Usage(stall="n1 crashed"), {})
-    assert mentions(comparison.undecided([trial]), "n1 crashed")
+        trial.add(len(trial.pairs), (disk(1, 0), Usage(stall="n1 crashed")))
+    assert mentions(undecided([trial], ranking(trial)), "n1 crashed")

@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from harness.gating import untested
+from harness.gating.cost_trials import ranked, slowdowns
 from harness.gating.edits import edits
 from harness.gating.resources import comparison, stress_runs
 from harness.gating.resources.stress_setups import StressSetups
@@ -68,15 +69,15 @@ def stress(tmp_path, monkeypatch):
         file = str(tmp_path / "new" / "copies.py")
         changed = edits(file, *(text.encode() for text in texts.values()))
         setup = partial(Setup, spec=RunSpec(system=file, workload="unique-ids", nodes=3, seed=1))
-        trials = StressTrials(StressSetups([setup(usual)], list(map(setup, further))), changed)
+        trials = StressTrials(StressSetups([setup(usual)], list(map(setup, further))), changed, {})
         with probing(untested.statements(changed)):
             for trial in trials.all:
                 while trial.begun < trial.wanted:
                     (scenario, spec), base = trial.setup, str(tmp_path / "old")
                     trial.begun += 1
-                    trial.add(*stress_runs.measure_stress(spec, scenario, base, trials.ignored(trial)), {})
+                    trial.add(len(trial.pairs), trial.measure(spec, scenario, base))
                     assert trial.results
-                    trials.drop_needless()
+                    trials.update()
         return trials.all
 
     return run
@@ -109,7 +110,8 @@ def stress(tmp_path, monkeypatch):
     ],
 )
 def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
-    keys = [finding.key for finding in comparison.findings(stress(statement, scenario))]
+    worst = comparison.worst(stress(statement, scenario))
+    keys = [finding.key for finding in slowdowns(ranked(worst.values()))]
     assert key in keys if is_found else not keys
 
 
@@ -142,8 +144,8 @@ def test_a_pair_without_a_leak_still_shows_that_the_steps_differed(stress):
     ],
 )
 def test_an_unmeasured_setup_makes_the_pass_weak(usual, further, is_weak):
-    trials = StressTrials(StressSetups([Setup(CALM, RunSpec())], [Setup(LOSSY, RunSpec())]), ())
+    trials = StressTrials(StressSetups([Setup(CALM, RunSpec())], [Setup(LOSSY, RunSpec())]), (), {})
     for trial, state in zip(trials.all, (usual, further), strict=True):
-        vars(trial).update(state)
+        vars(trial).update({"wanted": 1} | state)
     assert bool(trials.weaknesses()) == is_weak
     assert ("boom" in str(trials.errors())) == ("error" in further)
