@@ -28,10 +28,8 @@ NAMED_MAX = 3
 class Cause(msgspec.Struct, frozen=True, kw_only=True):
     """The result of the experiments on one failure."""
 
-    edits: list[Edit] = []
-    """the harmful edit, or several that work only together; empty if the experiments cannot tell"""
     names: list[str] = []
-    """the qualified names of their functions, constants or fields"""
+    """the harmful function, constant or field, or several that work only together; empty if no experiment can tell"""
     places: list[Place] = []
     """the lines that matter, which may be fewer than the edits have"""
     reason: str
@@ -40,7 +38,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
 
     def lines(self) -> list[str]:
         """Return the cause as plain text. It quotes the protocol's data, so a page must escape it."""
-        if not self.edits:
+        if not self.names:
             return [f"No edit is named as the cause: {self.reason}."]
         where = ", ".join(
             f"{Path(place.file).name}:{place.first}" + f"-{place.last}" * (place.last > place.first)
@@ -81,7 +79,7 @@ def explain(spec: RunSpec, sign: str, base: str, changed: Sequence[Edit], until:
             TemporaryDirectory(prefix="splitbrain-cause-") as scratch,
             closing(Mixtures(spec, change, Path(scratch).resolve(), until)) as mixtures,
         ):
-            return _found(spec, sign, base, changed, change, mixtures)
+            return _found(spec, sign, base, change, mixtures)
     except UndecidedError as e:
         return Cause(reason=str(e))
     except OutOfTimeError:
@@ -103,9 +101,7 @@ def _change(spec: RunSpec, base: str, changed: Sequence[Edit]) -> Change:
     return Change({f: (content(old[path]), content(path)) for f, path in files.items()})
 
 
-def _found(
-    spec: RunSpec, sign: str, base: str, changed: Sequence[Edit], change: Change, mixtures: Mixtures
-) -> Cause:
+def _found(spec: RunSpec, sign: str, base: str, change: Change, mixtures: Mixtures) -> Cause:
     suspects = Suspects(spec, sign, change, mixtures)
     harmful = suspects.harmful(base)
     involved = harmful | suspects.partners
@@ -118,7 +114,6 @@ def _found(
         raise UndecidedError(f"it lies in {len(names)} edits that cannot be reverted separately")
     runs = suspects.failing, suspects.without(harmful)
     return Cause(
-        edits=list(dict.fromkeys(_edit(hunk, changed) for hunk in named)),
         names=names,
         places=list(dict.fromkeys(hunk.place for hunk in named)),
         reason=suspects.evidence,
@@ -128,9 +123,3 @@ def _found(
 
 def _name(hunk: Hunk) -> str:
     return hunk.name.removesuffix(FIELDS).rstrip(".") or "a top-level statement"
-
-
-def _edit(hunk: Hunk, changed: Sequence[Edit]) -> Edit:
-    file, first, last = msgspec.structs.astuple(hunk.place)
-    listed = (edit for edit in changed if (edit.file, edit.function) == (file, hunk.function))
-    return next(listed, Edit(file, hunk.function, ((first, last),), ()))

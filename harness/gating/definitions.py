@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness.gating.answers import Place
 from harness.planning.checks import Checks
+from harness.planning.renames import name_of
 from nodes.description import System
 
 
@@ -53,8 +54,7 @@ def is_instantiated(owner: type) -> bool:
         values = getattr(module, "__dict__", {})
         names = {alias for alias, value in values.items() if value is owner}
         if names or any(value is home for value in values.values()):
-            calls = (node.func for node in _nodes(name) if isinstance(node, ast.Call))
-            called = {getattr(call, "id", None) or getattr(call, "attr", None) for call in calls}
+            called = {name_of(node.func) for node in _nodes(name) if isinstance(node, ast.Call)}
             if called & {owner.__name__, *names}:
                 return True
     return False

@@ -126,8 +126,7 @@ class _Probe(Tap):
     def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
         return partial(_ProbedNode, self), partial(NarrowLink, bytes_s) if bytes_s else SimLink
 
-    def observe(self, _index: int, _time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        del node
+    def observe(self, _index: int, _time: int, _node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == panics.KIND and data.get("cause") == panics.EXCEPTION:
             self.trial.crashes.add(data["why"].partition(":")[0])
 

@@ -159,7 +159,7 @@ def lines_of(cause: Cause) -> str:
 
 def test_names_the_function_its_line_and_the_step(tmp_path):
     cause = cause_of(tmp_path, [FORGETS, SLOWER, *HARMLESS])
-    assert [edit.function for edit in cause.edits] == ["Node.recover"]
+    assert cause.names == ["Node.recover"]
     assert lines_of(cause).strip() == "for record in records[SKIPPED:-8]:"  # data
     moment = cause.moment
     assert (moment.node, moment.is_last_chance) == ("n0", True)
@@ -285,7 +285,7 @@ def test_a_deleted_override_is_named(tmp_path):
     override = "    def recover(self, records):\n        super().recover((*records, *[None] * 8))\n"
     base = edited([*forgetful, ("SYSTEM = ", subclass.format(override))])
     cause = cause_of(tmp_path, [*forgetful, ("SYSTEM = ", subclass.format(""))], base)
-    assert [(edit.function, edit.is_deleted) for edit in cause.edits] == [("Node.recover", True)]
+    assert cause.names == ["Node.recover"]
 
 
 @pytest.mark.nightly
@@ -304,26 +304,26 @@ def test_a_change_of_timing_that_exposes_an_older_bug_is_not_blamed(tmp_path):
     )
     cause = cause_of(tmp_path, [older, SLOWER], edited([older]))
     assert mentions(cause.reason, "older"), cause.reason
-    assert not cause.edits
+    assert not cause.names
     assert not cause.places
 
 
 def test_names_nothing_if_the_base_fails_too(tmp_path):
     cause = cause_of(tmp_path, [FORGETS, *HARMLESS], edited([FORGETS]))
-    assert not cause.edits
+    assert not cause.names
     assert len(cause.lines()) == 1
 
 
 def test_names_nothing_without_time(tmp_path):
     cause = cause_of(tmp_path, [FORGETS], seconds=0)
-    assert not cause.edits
+    assert not cause.names
     assert mentions(cause.reason, "time")
 
 
 @pytest.mark.nightly
 def test_leaves_no_trace_in_the_process_or_the_working_tree(tmp_path):
     finders = list(sys.meta_path)
-    assert cause_of(tmp_path, [FORGETS, *HARMLESS]).edits
+    assert cause_of(tmp_path, [FORGETS, *HARMLESS]).names
     assert sys.meta_path == finders
     files = [str(vars(module).get("__file__")) for module in list(sys.modules.values())]
     assert not [file for file in files if "splitbrain-cause-" in file]
