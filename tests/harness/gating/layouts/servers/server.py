@@ -1,6 +1,6 @@
 """A server with one file for each key. A connection carries one request: KEY to read, or KEY VALUE to write."""
-# Importing pathlib or contextlib would slow down every start.
-# ruff: noqa: PTH105, PTH110, PTH123, PTH208, SIM105
+# Importing pathlib would slow down every start.
+# ruff: noqa: PTH105, PTH110, PTH123, PTH208
 
 import os
 import signal
