@@ -41,7 +41,7 @@ FLEET_CLIENTS = (
 
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
-    "time.time": ("harness/live/members/last_words.py",),
+    "time.time": ("harness/live/members/last_words.py", "harness/gating/real/builds.py"),
     "time.time_ns": (
         "nodes/clock.py",
         "nodes/tcp/roster.py",

@@ -155,7 +155,7 @@ def in_words(found: Recovery) -> list[str]:
     """Return lines that say what was measured, and what to do if no failover or recovery was seen."""
     times = (("failover", found.failover_s), ("restart", found.restart_s))
     seen = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in times if seconds is not None)
-    lines = [f"recovery time: {seen}"] if seen else []
+    lines = [f"recovery time: {seen}"] if seen and not found.stalled_s else []
     if found.waited_s:
         hint = "" if found.led else ", or define `leads` in the client file"
         lines.append(

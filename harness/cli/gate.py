@@ -31,6 +31,7 @@ from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
 from harness.storage.gate_origin import GATES, record_change
 from harness.storage.store import Store, slug, write_atomic
+from splitbrain_io.printable import printable
 from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
@@ -114,12 +115,26 @@ def gate(
             min=1, max=64, help="Number of real clusters at once (default: as many as fit).", metavar="N"
         ),
     ] = None,
+    min_runs: Annotated[
+        int | None,
+        typer.Option(min=0, help="Valid runs that a pass needs (default for a protocol: 300).", metavar="N"),
+    ] = None,
+    min_fault_runs: Annotated[
+        int | None,
+        typer.Option(
+            min=0,
+            help="Runs with each fault type that a pass needs on real clusters (default: 1).",
+            metavar="N",
+        ),
+    ] = None,
+    strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if the pass is weak.")] = False,
     **flags: Any,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
     from harness.gating.decision import Decision  # noqa: PLC0415
+    from harness.gating.floor import PROTOCOL_RUNS, Floor  # noqa: PLC0415
     from harness.gating.gate import Gate  # noqa: PLC0415
     from harness.gating.real.subject import Choices  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
@@ -135,7 +150,7 @@ def gate(
         name: value for name, value in stated_fields("gate", flags).items() if value != {} and name != "seed"
     }
     of_real = arguments(fields) + _arguments(
-        build=build, workload=workload, nemesis=nemesis, clusters=clusters
+        build=build, workload=workload, nemesis=nemesis, clusters=clusters, min_fault_runs=min_fault_runs
     )
     fields["options"] = parse_pairs(option or [], "gate: --option")
     specs = _systems(system or [], fields)
@@ -145,23 +160,28 @@ def gate(
         )
     limits = listed_names("--workload", workload), listed_names("--nemesis", nemesis)
     outputs = [path.resolve() for path in (store, junit, summary) if path]
-    scope = scope_of(base, specs, build, Choices(frozenset(fields), *limits, clusters, minutes), outputs, say)
+    fault_runs = 1 if min_fault_runs is None else min_fault_runs
+    choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, fault_runs)
+    scope = scope_of(base, specs, build, choices, outputs, say)
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     given = [
         *_arguments(base=scope.commit[:10] or base, system=system, tolerance=tolerance),
         *of_real,
         *arguments({"options": fields["options"]}),
-        *_arguments(minutes=minutes and f"{minutes:g}", seed=seed),
+        *_arguments(minutes=minutes and f"{minutes:g}", min_runs=min_runs, seed=seed),
     ]
-    if require_tested:
-        given.append(Argument("--require-tested"))
+    given += [
+        Argument(flag) for flag, on in (("--require-tested", require_tested), ("--strict", strict)) if on
+    ]
     root, commit = scope.change.root, scope.commit
     decision = Decision(
-        ref=base,
+        ref=printable(base),
         base=commit,
         head=commit and versions.commit_of(root, "HEAD"),
         is_dirty=bool(commit and versions.git(root, "--no-optional-locks", "status", "--porcelain")),
         command=command_line(["gate"], given, joined=True),
+        skipped=scope.skipped,
+        is_strict=strict,
     )
     where = open_store(store)
     directory = _new_directory(where, commit or slug(Path(base).name), seed)
@@ -172,12 +192,10 @@ def gate(
     if scope.protocols:
         say_if_uncompiled()
     jobs = jobs or os.cpu_count() or 1
-    seconds = 60 * (minutes or PROTOCOL_MINUTES)
-    asking = Gate(
-        scope.change, commit, seconds, seed, jobs, tolerances, require_tested, where, directory, say
-    )
-    for name, files in scope.edited_tests.items():
-        asking.list_edited_tests(name, files)
+    budget = minutes or PROTOCOL_MINUTES
+    runs = PROTOCOL_RUNS if min_runs is None else min_runs
+    floor = Floor(runs, budget_s=60 * budget, is_required=budget >= PROTOCOL_MINUTES)
+    asking = Gate(scope.change, commit, floor, seed, jobs, tolerances, require_tested, where, directory, say)
     decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
     return VERDICT_CODES[decision.verdict]
@@ -187,7 +205,10 @@ def _arguments(**values: object) -> list[Argument]:
     """Return the arguments for those flags that have a value, or a list of values."""
     lists = {name: value if isinstance(value, list) else [value] for name, value in values.items()}
     return [
-        Argument(f"--{name}", str(one)) for name, each in lists.items() for one in each if one is not None
+        Argument(f"--{name.replace('_', '-')}", str(one))
+        for name, each in lists.items()
+        for one in each
+        if one is not None
     ]
 
 

@@ -44,9 +44,9 @@ def added(change: Change) -> list[Acceptance]:
     file = change.root / FILE
     if not file.is_file():
         return []
-    old = Counter(_lines(change.before(file)))
+    old = Counter(lines(change.before(file)))
     found = []
-    for number, line in enumerate(_lines(file.read_bytes()), 1):
+    for number, line in enumerate(lines(file.read_bytes()), 1):
         old[line] -= 1
         parts = LINE.fullmatch(line)
         has_expired = old[line] >= 0 and not (parts and parts["key"].startswith(OF_THE_BASE))
@@ -60,20 +60,21 @@ def added(change: Change) -> list[Acceptance]:
     return found
 
 
-def old_failures(lines: Iterable[Acceptance], protocol: str) -> set[str]:
+def old_failures(accepted: Iterable[Acceptance], protocol: str) -> set[str]:
     """Return the names of the failures that the lines accept as those of the base."""
-    keys = (line.key for line in lines if line.protocol == protocol)
+    keys = (line.key for line in accepted if line.protocol == protocol)
     return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
 
 
-def _lines(content: bytes) -> list[str]:
+def lines(content: bytes) -> list[str]:
+    """Return the lines of a text file, in whichever way an editor has saved it."""
     encoding = "utf-16" if content[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
     return [" ".join(line.split()) for line in content.decode(encoding, "replace").splitlines()]
 
 
-def accept(lines: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
+def accept(accepted: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
     """Mark a finding as accepted if one of the lines covers it."""
-    finding.accepted = next((line.reason for line in lines if line.covers(protocol, finding)), "")
+    finding.accepted = next((line.reason for line in accepted if line.covers(protocol, finding)), "")
 
 
 def suggestion(protocol: str, finding: Finding) -> str:

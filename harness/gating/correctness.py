@@ -19,6 +19,7 @@ from harness.errors import HarnessError, UsageError
 from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.edits import Edit
+from harness.gating.floor import ExtraTime, Floor
 from harness.gating.origin import Origins
 from harness.gating.read_settings import read_settings
 from harness.hunting.display import HuntProgress
@@ -40,9 +41,12 @@ from nemeses.phrases import count
 from splitbrain_io.console import console
 
 RUNS_MIN = 50
-"""with fewer valid runs than this, a hunt without a failure says too little for a pass"""
+"""with fewer valid runs than this, a hunt without a failure says too little even for a weak pass"""
+BATCH_S = 5.0
+"""below its floor, a hunt gets extra time once it has less than this"""
 DIFFERING_MIN, CPU_SHARE_MIN = 10, 0.5
 """a pass is weak if fewer runs reached a difference from the base, or if the runs got less of their CPU time"""
+NO_FLOOR = Floor()
 LONG_LIMITS = Limits(real_s=180)
 SHRINK_S, EXPLAIN_S = 12.0, 30.0
 """the most time that a new failure takes after the hunt"""
@@ -59,6 +63,7 @@ class ChangeHunter:
         base_is_complete: bool,
         is_new: bool,
         changed: Sequence[Edit] = (),
+        floor: Floor = NO_FLOOR,
     ) -> None:
         """Known failures come from ``store``.
 
@@ -89,6 +94,15 @@ class ChangeHunter:
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         self.runner = open_runner(self.scheduler, Store(inquiry.directory), known, LONG_LIMITS)
+        self.floor = floor
+        self.hunted_s = 0.0
+        self._began = time.monotonic()
+        self._extra_time = ExtraTime(self.scheduler)
+
+    @property
+    def valid(self) -> int:
+        long = (entry for entry in self.runner.entries.values() if entry.group != SHORT)
+        return self.short.valid + sum(entry.verdict == "valid" for entry in long)
 
     def _stops(self, job: Job | Batch, result: object) -> bool:
         if reason := self.short.unknowns.get(ABORTED):
@@ -100,6 +114,9 @@ class ChangeHunter:
                 self.new = self.new or result
             else:
                 self.old.setdefault(result.sign, result)
+        self.hunted_s = time.monotonic() - self._began
+        is_below_floor = self.floor.is_required and self.valid < self.floor.runs
+        self._extra_time.adjust(self.floor.extra_s if is_below_floor else 0.0, BATCH_S)
         return bool(self.aborted or self.new)
 
 
@@ -118,9 +135,12 @@ def hunt(
     base_is_complete: bool,
     is_new: bool = False,
     changed: Sequence[Edit] = (),
+    floor: Floor = NO_FLOOR,
 ) -> ChangeHunter:
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
+    hunter = ChangeHunter(
+        inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed, floor=floor
+    )
     try:
         hunter.runner.run(inquiry.jobs)
     except KeyboardInterrupt:
@@ -155,15 +175,18 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
     remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
     page = campaign_report(hunter.runner.folder)
-    long = [entry for entry in hunter.runner.state.runs if entry.group != SHORT]
-    valid = hunter.short.valid + sum(entry.verdict == "valid" for entry in long)
-    return Answer(
+    valid = hunter.valid
+    found = Answer(
         summary=_summary(hunter, valid),
         findings=findings,
         undecided=_undecided(hunter, valid),
         report=str(page),
         weak=list(_weaknesses(hunter, inquiry.jobs)),
     )
+    if valid < hunter.floor.runs and hunter.new is None:
+        what = f"only {valid} of the required {hunter.floor.runs} runs were valid"
+        hunter.floor.missed(found, what, valid / hunter.floor.runs, hunter.hunted_s)
+    return found
 
 
 def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
@@ -214,6 +237,8 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
     broken = (entry for entry in hunter.runner.entries.values() if entry.failed or entry.refused)
     if entry := next((one for one in broken if one.number > FIRST), None):
         return f"{entry.why} ({hunter.runner.folder / entry.folder})"
+    if hunter.origins.undecided:
+        return f"{hunter.origins.undecided[0]} looks more frequent than on the base, but not significantly"
     if hunter.origins.has_new:
         return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
     if valid < RUNS_MIN:

@@ -8,6 +8,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
+from nemeses.phrases import listing
 
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
@@ -18,6 +19,7 @@ TESTED = "Was the change tested?"
 """real systems and stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
 ANNOTATIONS_MAX = 5
 """how many lines the warnings of ``NOTICED`` mark in a pull request"""
+SKIPPED_MAX = 10
 _WORDS = {
     CORRECT: ("yes", "no"),
     CHECKED: ("yes", "no"),
@@ -77,21 +79,29 @@ class Decision(msgspec.Struct, kw_only=True):
     command: str
     """repeats the gate with the same seed"""
     sections: list[Section] = []
+    skipped: list[str] = []
+    """the changed files, if they are the reason why no real system was run"""
+    is_strict: bool = False
+    """whether a weak pass is inconclusive"""
 
     @property
     def verdict(self) -> Verdict:
+        return "unknown" if self.is_strict and self.weaknesses else self._of_answers
+
+    @property
+    def _of_answers(self) -> Verdict:
         verdicts = {section.answer.verdict for section in self.sections}
         return "invalid" if "invalid" in verdicts else "unknown" if "unknown" in verdicts else "valid"
 
     @property
     def deciding(self) -> list[Section]:
         """The answers that keep the change from being merged: those that failed, or else those that are open."""
-        return [one for one in self.sections if one.answer.verdict == self.verdict != "valid"]
+        return [one for one in self.sections if one.answer.verdict == self._of_answers != "valid"]
 
     @property
     def weaknesses(self) -> list[str]:
         """Why a pass says little. A reason names its protocols, unless it applies to all."""
-        if self.verdict != "valid":
+        if self._of_answers != "valid":
             return []
         everyone = {section.protocol for section in self.sections} - {""}
         protocols: dict[str, set[str]] = {}
@@ -105,10 +115,13 @@ class Decision(msgspec.Struct, kw_only=True):
 
     @property
     def headline(self) -> str:
+        if self.skipped and not self.sections:
+            return f"Nothing was run, because the change edits only {listing(self.skipped, SKIPPED_MAX)}"
         if not self.sections:
             return "The change affects no system under test, so nothing was run"
         if self.weaknesses:
-            return f"{HEADLINES['valid']}, but the pass is weak: {'; '.join(self.weaknesses)}"
+            why = "because --strict rejects a weak pass" if self.is_strict else "but the pass is weak"
+            return f"{HEADLINES[self.verdict]}, {why}: {'; '.join(self.weaknesses)}"
         return HEADLINES[self.verdict]
 
     @property

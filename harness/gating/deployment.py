@@ -19,10 +19,11 @@ from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating import real_upgrades
 from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.attribution import CHANGE, Case, Origin
 from harness.gating.definitions import place_of
 from harness.gating.formats import Difference, by_tag, differences
-from harness.gating.real_upgrades import BEHAVIOR, Attempt
-from harness.gating.simulated_upgrades import CHECKED_MIN, Origin, Simulation, Trial, simulate, upgrade_space
+from harness.gating.real_upgrades import BEHAVIOR, Upgrade
+from harness.gating.simulated_upgrades import CHECKED_MIN, Simulation, simulate, upgrade_space
 from harness.hunting.space import SearchSpace
 from harness.live.processes.versions import is_built_in
 from harness.planning.spec import RunSpec
@@ -35,9 +36,10 @@ MIXED = "mixed-versions"
 REAL_S = 60.0
 """with less time than this, real nodes run only if they must"""
 TEXTS: dict[Origin, str] = {
-    "base": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
+    "old": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
     "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
     "mixed": "An upgrade or a rollback fails, although each version passes alone",
+    "undecided": "An upgrade or a rollback failed, and its repetitions did not show whether that is new",
 }
 
 
@@ -58,17 +60,17 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     simulation, real = _runs(inquiry, space, breaks, is_real=is_real, is_essential=host_changed)
     findings, undecided = breaks.findings(), ""
     if real is not None:
-        findings += _real_findings(*real, host_changed=host_changed)
-    is_upgraded = real is not None and (real[0] is not None or not real[1].doubt)
+        findings += [_real_finding(*one, host_changed=host_changed) for one in real.failures.items()]
+    is_upgraded = real is not None and not real.run.unknown
+    if "undecided" in simulation.failures or (real and host_changed and "undecided" in real.failures):
+        undecided = "a failed upgrade could not be attributed to either version"
     if host_changed and breaks.any:
         undecided = (
             "real nodes would fail at the break, so merge the change to the log or transport separately"
         )
     elif host_changed and not is_upgraded:
-        why = real[1].doubt if real else "they run only for built-in protocols, and on Linux"
+        why = real.run.unknown if real else "they run only for built-in protocols, and on Linux"
         undecided = f"only real nodes can check this change, and their upgrade gave no result: {why}"
-    elif real is not None and real[0] is None and real[1].symptoms:
-        findings.append(Finding(text=f"With real nodes, {real[1].doubt}.", level="warning"))
     if simulation.checked < CHECKED_MIN and not breaks.any:
         runs = count(simulation.runs, "simulated run")
         undecided = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
@@ -78,7 +80,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
 
 def _runs(
     inquiry: Inquiry, space: SearchSpace, breaks: _Breaks, *, is_real: bool, is_essential: bool
-) -> tuple[Simulation, tuple[Origin | None, Attempt] | None]:
+) -> tuple[Simulation, Upgrade | None]:
     """Simulate upgrades and add what they show to ``breaks``. Meanwhile real nodes run, which mostly wait."""
     job = real_upgrades.first_run(inquiry, space) if is_real else None
     result = None
@@ -125,8 +127,8 @@ class _Breaks:
             if not found.run:
                 found.level, found.run = "failure", str(self._with_files(spec))
                 found.details.append(f"In a simulated upgrade {anomaly.explanation}")
-        for origin, trial in simulation.failures.items():
-            self._add_failure(origin, trial)
+        for origin, case in simulation.failures.items():
+            self._add_failure(origin, case)
 
     def _cause(self, kind: str, tag: str, field: str) -> Difference:
         """Return the difference that explains a mismatch in a run. One that the types do not show is added."""
@@ -141,16 +143,18 @@ class _Breaks:
         self._findings[found.key] = _finding(found)
         return found
 
-    def _add_failure(self, origin: Origin, trial: Trial) -> None:
-        directory = self._with_files(trial.spec)
-        details = [trial.error] if trial.error else headline(directory)
+    def _add_failure(self, origin: Origin, case: Case) -> None:
+        run = case.shown[CHANGE] if origin == "new" else case.run
+        directory = self._with_files(run.spec)
+        details = [run.why] if run.why else headline(directory)
+        details += [case.evidence] if case.total.rounds else []
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         unseen = (one for one in self._findings.values() if one.level == "failure" and not one.run)
         if origin == "mixed" and (cause := next(unseen, None)):
             cause.run = str(directory)
-            cause.details += [f"A simulated upgrade fails with {trial.signs[0]}.", *details]
+            cause.details += [f"A simulated upgrade fails with {case.failure.sign}.", *details]
         else:
-            self._others.append(_failure(origin, trial.signs[0], MIXED, details, directory))
+            self._others.append(_failure(origin, case.failure.sign, MIXED, details, directory))
 
     def _with_files(self, spec: RunSpec) -> Path:
         """Repeat a simulated run with its files and its report."""
@@ -178,21 +182,19 @@ def _failure(origin: Origin, what: str, key: str, details: list[str], directory:
     """Describe a failed run. Only an incompatibility can be accepted."""
     return Finding(
         text=f"{TEXTS[origin]}: {what.removesuffix('.')}.",
-        level="warning" if origin == "base" else "failure",
+        level="failure" if origin in ("new", "mixed") else "warning",
         key=key if origin == "mixed" else "",
         details=details,
         run=str(directory),
     )
 
 
-def _real_findings(origin: Origin | None, run: Attempt, *, host_changed: bool) -> list[Finding]:
-    if origin is None:
-        return []
-    details = ["The nodes ran as real processes.", *headline(run.directory)]
+def _real_finding(origin: Origin, case: Case, *, host_changed: bool) -> Finding:
+    run, kind = case.run, case.failure.sign
+    details = ["The nodes ran as real processes.", *headline(run.directory), case.evidence]
     # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
-    keys = {kind: f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED for kind in run.symptoms}
-    symptoms = {key: run.symptoms[kind] for kind, key in keys.items()}
-    return [_failure(origin, symptom, key, details, run.directory) for key, symptom in symptoms.items()]
+    key = f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED
+    return _failure(origin, run.why, key, details, run.directory)
 
 
 def _summary(new: System, simulation: Simulation, is_upgraded: bool | None) -> str:

@@ -32,9 +32,9 @@ from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.change import HOST, Change, is_ours
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Section
 from harness.gating.edits import Edit
+from harness.gating.floor import Floor
 from harness.gating.mutation import selection
 from harness.gating.mutation.question import Mutations, wanted_s
-from harness.gating.real import tested
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
 from harness.gating.refactorings import simplifications, without_refactorings
@@ -80,9 +80,9 @@ class Affected:
 
     @property
     def data_files(self) -> list[str]:
-        """The changed files that are no code. A base that opens one by its path reads the working tree's."""
-        files = (edit.file for edit in self.edits if Path(edit.file) not in self.generator_inputs)
-        return [file for file in files if not file.endswith(".py")]
+        """The changed requirements, and the files that are no code. The base may use the working tree's."""
+        edits = (edit for edit in self.edits if Path(edit.file) not in self.generator_inputs)
+        return [edit.file for edit in edits if edit.is_requirement or not edit.file.endswith(".py")]
 
     @property
     def shares_edits(self) -> bool:
@@ -109,11 +109,11 @@ def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
 
 @dataclass
 class Gate:
-    """Asks the questions. ``seconds`` is the budget for each protocol, and ``directory`` receives the runs."""
+    """Asks the questions. ``floor`` has the budget for each protocol, and ``directory`` receives the runs."""
 
     change: Change
     base: str
-    seconds: float
+    floor: Floor
     seed: int
     jobs: int
     tolerances: Mapping[str, float]
@@ -123,6 +123,7 @@ class Gate:
     note: Callable[[str], None]
 
     def __post_init__(self) -> None:
+        self.seconds = self.floor.budget_s
         self._accepting = acceptance.added(self.change)
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
@@ -152,11 +153,6 @@ class Gate:
         for subject in subjects:
             self._ask_on_real_clusters(subject)
         return self._sections
-
-    def list_edited_tests(self, name: str, files: Sequence[Path]) -> None:
-        """Add the changed files of a real system's client and checks to the answers."""
-        if files:
-            self._add(Section(name, CHECKED, tested.of_edited_tests(files)))
 
     def _ask_on_real_clusters(self, subject: Subject) -> None:
         name = subject.spec.name
@@ -226,6 +222,7 @@ class Gate:
                 base_is_complete=is_complete,
                 is_new=protocol.is_new,
                 changed=protocol.edits,
+                floor=self.floor if self._may_pass() else Floor(),
             )
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
@@ -240,7 +237,7 @@ class Gate:
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
         for file in protocol.data_files:
-            text = "Unless the protocol finds this file from `__file__`, both versions read its new content."
+            text = "Both versions use the installed libraries, and any data that they do not find from `__file__`."
             answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))

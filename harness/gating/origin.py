@@ -1,83 +1,100 @@
-"""Decides whether a failure is new, or whether the base has it too.
+"""Executes the rounds that attribute a simulated failure.
 
-A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. It
-therefore also runs the same schedule with other seeds.
+A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. A
+round therefore runs the same schedule with another seed.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace as with_fields
 
 import msgspec
 from msgspec.structs import replace
 
+from checkers.result import Result
 from harness.campaigns.limits import SpentError, within
-from harness.comparing.significance import fisher
 from harness.diagnosis.severity import signs
-from harness.errors import UsageError
+from harness.errors import UsageError, one_line
+from harness.gating.attribution import ALONE, BASE, Case, Experiment, Limits, Outcome, Round
 from harness.hunting.execute_short_runs import LIMITS
-from harness.planning.plan import make_plan
+from harness.planning.plan import Plan, make_plan
 from harness.planning.run_options import NODE_CONFIG
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
-SHORT_SEEDS, LONG_SEEDS = 40, 10
-"""how many other seeds both versions get on the schedule of a short and of a long run"""
-SIGNIFICANCE = 0.01
+SHORT, LONG = Limits(8, 40, 80), Limits(3, 10, 20)
+"""the rounds for a short and for a long run"""
+ERROR = "run:error"
+"""in place of an anomaly: the run could not be completed"""
 
 
-class Origins:
+class Simulated(Experiment):
+    """An experiment whose arms are versions of a simulated run."""
+
+    is_exact = True
+
+    def __init__(self, base: str) -> None:
+        super().__init__()
+        self._base = base
+
+    def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        return in_version(spec, self._base) if arm == BASE else spec
+
+    def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
+        return [self.round_of(replace(run.spec, seed=run.spec.seed + 1 + done), arms)]
+
+    def round_of(self, spec: RunSpec, arms: Sequence[str]) -> Round:
+        return {arm: outcome(self.in_arm(spec, arm)) for arm in arms}
+
+    def attribute(self, run: Outcome, arms: Sequence[str]) -> list[Case]:
+        """Examine a failed run. The worst anomaly that the base lacks in that run may explain the others."""
+        same = self.round_of(run.spec, arms[:-1])
+        own = [sign for sign in run.anomalies if sign not in same[BASE].anomalies]
+        return self.examine(with_fields(run, side_effects=own[1:]), arms, same)
+
+
+class Origins(Simulated):
     """The verdicts on the failures of one hunt.
 
     Without ``base_is_complete``, the change edits code that the base's runs would use too, so they show nothing.
     """
 
     def __init__(self, base: str, *, base_is_complete: bool) -> None:
+        super().__init__(base)
         self.base_is_complete = base_is_complete
-        self._base = base
         self._verdicts: dict[bytes, bool] = {}
-        self._runs: Counter[str] = Counter()
-        self._before: Counter[str] = Counter()
-        self._after: Counter[str] = Counter()
-        """for each kind of failure: the runs with other seeds so far, and those in which each version had it"""
+        self._examined: list[Case] = []
 
     @property
     def has_new(self) -> bool:
         return any(self._verdicts.values())
 
+    @property
+    def undecided(self) -> list[str]:
+        return [
+            case.failure.sign for case in dict.fromkeys(self._examined) if self.origin(case) == "undecided"
+        ]
+
     def is_new(self, spec: RunSpec, sign: str) -> bool:
         """Return whether the run ``spec``, which fails with ``sign``, counts against the change."""
+        if not self.base_is_complete:
+            self._verdicts[b""] = True
+            return True
         key = msgspec.msgpack.encode(spec)
         if key not in self._verdicts:
-            self._verdicts[key] = not (self.base_is_complete and self._is_old(spec, sign))
+            self.limits = SHORT if spec.short_ns else LONG
+            failed = Outcome(spec, anomalies=list(dict.fromkeys([sign, *signs_of(spec)])))
+            cases = self.attribute(failed, ALONE)
+            self._examined += cases
+            self._verdicts[key] = any(case.is_new for case in cases)
         return self._verdicts[key]
 
     def fails_on_base(self, spec: RunSpec) -> bool:
-        return bool(signs_of(self._on_base(spec)))
-
-    def _is_old(self, spec: RunSpec, sign: str) -> bool:
-        old = self._on_base(spec)
-        shown = signs_of(old)
-        # An old anomaly must not hide a new one in the same run.
-        others = [one for one in signs_of(spec) if one not in shown] if sign in shown else [sign]
-        return not others or self._is_as_frequent(spec, old, others[0])
-
-    def _is_as_frequent(self, spec: RunSpec, old: RunSpec, sign: str) -> bool:
-        """Return whether the base has the failure with other seeds, and not significantly less often."""
-        seeds = range(spec.seed + 1, spec.seed + 1 + (SHORT_SEEDS if spec.short_ns else LONG_SEEDS))
-        before = sum(sign in signs_of(replace(old, seed=seed)) for seed in seeds)
-        if not before:
-            return False
-        self._runs[sign] += len(seeds)
-        self._before[sign] += before
-        self._after[sign] += sum(sign in signs_of(replace(spec, seed=seed)) for seed in seeds)
-        return not is_more_frequent(self._after[sign], self._before[sign], self._runs[sign])
-
-    def _on_base(self, spec: RunSpec) -> RunSpec:
-        return in_version(spec, self._base)
+        return bool(signs_of(self.in_arm(spec, BASE)))
 
 
 def in_version(spec: RunSpec, version: str) -> RunSpec:
@@ -91,15 +108,24 @@ def in_version(spec: RunSpec, version: str) -> RunSpec:
     return other
 
 
-def is_more_frequent(after: int, before: int, runs: int) -> bool:
-    """Return whether ``after`` failures are significantly more than ``before``, in ``runs`` each (Fisher's test)."""
-    return fisher(before, after, (runs, runs)) < SIGNIFICANCE
+def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:
+    """Execute a run without files. Raises SpentError, and whatever the protocol raises."""
+    with within(LIMITS):
+        planned = make_plan(spec)
+        recording = Recording(planned, None)
+        recording.make(None)
+        return planned, recording, recording.results()
+
+
+def outcome(spec: RunSpec) -> Outcome:
+    """Execute a run. An error counts as an anomaly, because it too may belong to one version or to their mix."""
+    try:
+        _, _, results = execute(spec)
+    except (Exception, SpentError) as e:  # noqa: BLE001
+        return Outcome(spec, anomalies=[ERROR], why=one_line(str(e)))
+    return Outcome(spec, anomalies=signs(results))
 
 
 def signs_of(spec: RunSpec) -> list[str]:
-    """Execute a run and return its anomalies. A run that the version cannot execute has none."""
-    with suppress(Exception, SpentError), within(LIMITS):
-        recording = Recording(make_plan(spec), None)
-        recording.make(None)
-        return list(signs(recording.results()))
-    return []
+    """Execute a run and return the checkers' anomalies. A run that the version cannot execute has none."""
+    return [sign for sign in outcome(spec).anomalies if sign != ERROR]

@@ -1,7 +1,7 @@
 """Upgrades a built-in protocol as real processes, each with the log and transport code of its own version.
 
 Such a run is not deterministic, and a busy machine can make it fail. So only symptoms that do not depend on timing
-count against a change. A run with other trouble is repeated at a slower pace.
+count as its anomalies. A run with other trouble is repeated at a slower pace.
 """
 
 from __future__ import annotations
@@ -10,10 +10,9 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -26,7 +25,8 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating.answers import Inquiry
-from harness.gating.simulated_upgrades import Origin, on_base, on_new
+from harness.gating.attribution import UPGRADING, Case, Experiment, Limits, Origin, Outcome, Round
+from harness.gating.simulated_upgrades import in_arm
 from harness.hunting.generate_short_run import NODES_MAX, NODES_MIN
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Streams
@@ -53,15 +53,26 @@ RUN_S = 90.0
 """how long a run may take, even after the answer is due"""
 
 
-@dataclass
-class Attempt:
-    """What one run has shown."""
+class Upgrade(NamedTuple):
+    """The run whose ``anomalies`` are kinds of symptoms, and the failure that it has shown with its origin."""
 
-    directory: Path
-    symptoms: dict[str, str] = field(default_factory=dict)
-    """a description of the first symptom of each kind"""
-    doubt: str = ""
-    """why a run without symptoms is no evidence of compatibility; empty if it is"""
+    run: Outcome
+    failures: dict[Origin, Case]
+
+
+class _Processes(Experiment):
+    """A node's own complaint is certain to recur, so it needs only one round."""
+
+    def __init__(self, inquiry: Inquiry, run: Outcome) -> None:
+        super().__init__()
+        self._inquiry = inquiry
+        self.is_exact = BEHAVIOR not in run.anomalies
+        self.limits = Limits(1, 1, 1) if self.is_exact else Limits(1, 3, 8)
+
+    def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
+        self._inquiry.note(f"repeating the upgrade of real nodes, and each version alone: {run.why}")
+        jobs = [_job(self._inquiry, f"processes-{arm}-{done + 1}", in_arm(run.spec, arm)) for arm in arms]
+        return [dict(zip(arms, _attempts(jobs), strict=True))]
 
 
 def first_run(inquiry: Inquiry, space: SearchSpace) -> Job:
@@ -70,30 +81,17 @@ def first_run(inquiry: Inquiry, space: SearchSpace) -> Job:
 
 def outcome(
     inquiry: Inquiry, space: SearchSpace, job: Job, result: Entry | Failure, *, may_repeat: bool
-) -> tuple[Origin | None, Attempt]:
-    """Follow up on the first run. Return the origin of any failure, and the run that shows the outcome."""
-    attempt = _attempt(job, result)
+) -> Upgrade:
+    """Follow up on the first run."""
+    run = _attempt(job, result)
     for number in range(2, ATTEMPTS + 1):
-        if attempt.symptoms or not (attempt.doubt and may_repeat):
+        if not (run.unknown and may_repeat):
             break
-        inquiry.note(f"repeating the upgrade of real nodes: {attempt.doubt}")
+        inquiry.note(f"repeating the upgrade of real nodes: {run.unknown}")
         job = _job(inquiry, f"processes-{number}", _spec(space, inquiry.seed + number, number * _slowness()))
-        [attempt] = _attempts([job])
-    if not attempt.symptoms:
-        return None, attempt
-    inquiry.note("the upgrade of real nodes failed; running each version alone")
-    controls = {"base": on_base(job.spec), "new": on_new(job.spec), "again": job.spec}
-    if attempt.symptoms.keys() != {BEHAVIOR}:  # a node's own complaint needs no confirmation
-        del controls["again"]
-    base, new, *again = _attempts([_job(inquiry, f"processes-{name}", s) for name, s in controls.items()])
-    if base.symptoms.keys() >= attempt.symptoms.keys():
-        return "base", base
-    if new.symptoms.keys() - base.symptoms.keys():
-        return "new", new
-    if again and not again[0].symptoms:
-        attempt.doubt = f"a failure did not recur: {attempt.symptoms[BEHAVIOR]} ({attempt.directory})"
-        return None, attempt
-    return "mixed", attempt
+        [run] = _attempts([job])
+    experiment = _Processes(inquiry, run)
+    return Upgrade(run, {experiment.origin(case): case for case in experiment.examine(run, UPGRADING)})
 
 
 def _slowness() -> float:
@@ -158,30 +156,32 @@ def _job(inquiry: Inquiry, name: str, spec: RunSpec) -> Job:
     return Job(Planned(0, 0, "", "valid", spec), str(inquiry.directory / name), name, "all", within_s=RUN_S)
 
 
-def _attempts(jobs: Sequence[Job]) -> list[Attempt]:
+def _attempts(jobs: Sequence[Job]) -> list[Outcome]:
     waiting = iter(jobs)
     with LocalPool(len(jobs)) as pool:
         ended = {job.name: result for job, result in results(pool, lambda: next(waiting, None))}
     return [_attempt(job, ended[job.name]) for job in jobs]
 
 
-def _attempt(job: Job, result: Entry | Failure) -> Attempt:
+def _attempt(job: Job, result: Entry | Failure) -> Outcome:
     """Read what a run has shown. One that was cut off has still left its logs and its trace."""
     directory = Path(job.folder)
-    found = Attempt(directory)
+    symptoms: dict[str, str] = {}
     for kind, complaint in chain(_rejections(directory), _exits(directory)):
         if not TRANSIENT.search(complaint):
-            found.symptoms.setdefault(kind, one_line(complaint))
+            symptoms.setdefault(kind, one_line(complaint))
+    if symptoms:
+        return Outcome(job.spec, directory, list(symptoms), why="; ".join(symptoms.values()))
+    doubt = ""
     if isinstance(result, Failure):
-        found.doubt = result.message
+        doubt = result.message
+    elif result.verdict == "invalid" and not set(result.timing).issuperset(result.anomalies):
+        return Outcome(job.spec, directory, [BEHAVIOR], why=result.brief)
     elif result.verdict != "valid":
-        found.doubt = result.brief
-        is_wrong = result.verdict == "invalid" and not set(result.timing).issuperset(result.anomalies)
-        if is_wrong and not found.symptoms:
-            found.symptoms[BEHAVIOR] = result.brief
+        doubt = result.brief
     elif not _wrote_in_every_stage(directory, job.spec):
-        found.doubt = "no write succeeded between two steps of the upgrade"
-    return found
+        doubt = "no write succeeded between two steps of the upgrade"
+    return Outcome(job.spec, directory, unknown=doubt)
 
 
 def _rejections(directory: Path) -> Iterator[tuple[str, str]]:

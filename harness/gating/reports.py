@@ -187,7 +187,9 @@ def _property(text: str) -> str:
 def junit(decision: Decision) -> str:
     """Return JUnit XML with a test case for each protocol and question. An inconclusive one fails."""
     failures = sum(section.answer.verdict != "valid" for section in decision.sections)
-    totals = {"tests": str(max(1, len(decision.sections))), "failures": str(failures), "errors": "0"}
+    is_too_weak = decision.is_strict and bool(decision.weaknesses)
+    tests = max(1, len(decision.sections)) + is_too_weak
+    totals = {"tests": str(tests), "failures": str(failures + is_too_weak), "errors": "0"}
     suites = Element("testsuites", totals)
     suite = SubElement(suites, "testsuite", totals, name="gate")
     properties = SubElement(suite, "properties")
@@ -195,6 +197,9 @@ def junit(decision: Decision) -> str:
         SubElement(properties, "property", name=name, value=commit)
     if not decision.sections:
         SubElement(suite, "testcase", classname="gate", name="no protocol is affected", time="0")
+    if is_too_weak:
+        case = SubElement(suite, "testcase", classname="gate", name="the pass is not weak", time="0")
+        SubElement(case, "failure", type="unknown", message=decision.headline)
     for section in decision.sections:
         group = f"gate.{section.protocol}" if section.protocol else "gate"
         case = SubElement(

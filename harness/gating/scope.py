@@ -11,6 +11,7 @@ from harness.errors import UsageError
 from harness.gating.change import Change, common_commit
 from harness.gating.gate import Affected, affected
 from harness.gating.real.builds import id_of_image
+from harness.gating.real.changed_files import ChangedFiles
 from harness.gating.real.subject import Choices, Subject
 from harness.gating.real.two_versions import TwoVersions, with_ready_base
 from harness.live.processes.versions import is_built_in
@@ -27,8 +28,8 @@ class Scope:
     commit: str = ""
     protocols: list[Affected] = field(default_factory=list)
     subjects: list[Subject] = field(default_factory=list)
-    edited_tests: dict[str, list[Path]] = field(default_factory=dict)
-    """name of a real system -> the changed files of its client and checks"""
+    skipped: list[str] = field(default_factory=list)
+    """the changed files, if they are the reason why no real system is run"""
 
     @property
     def names(self) -> list[str]:
@@ -55,19 +56,23 @@ def scope_of(
             raise
         if build is not None:
             raise UsageError(f"gate: --build needs a commit as the base, but {base} is none") from None
-        subjects = (with_ready_base(spec, ready, choices) for spec in real)
-        return Scope(Change(root, Path(os.devnull)), subjects=list(filter(None, subjects)))
+        subjects = [with_ready_base(spec, ready, choices) for spec in real]
+        return Scope(Change(root, Path(os.devnull)), subjects=subjects)
     commit = common_commit(root, base)
+    versions.require_submodules(root, commit)
     tree = versions.tree_of(root, commit)
     renamed = {file: versions.former_file(root, tree, file) for file in map(versions.source_of, simulated)}
     change = Change(root, tree, renamed)
     scope = Scope(change, commit, list(affected(change, simulated)))
     hosted = _on_changed_runtime(scope.protocols)
     if real or hosted:
-        both = TwoVersions(change, commit, outputs, note)
-        scope.subjects = list(filter(None, (both.subject(spec, build, choices) for spec in real)))
+        files = ChangedFiles(change, outputs)
+        both = TwoVersions(change, commit, files, note)
+        if files.changed:
+            scope.subjects = [both.subject(spec, build, choices) for spec in real]
+        elif real:
+            scope.skipped = files.skipped
         scope.subjects += [both.runtime(hosted, choices)] if hosted else []
-        scope.edited_tests = {spec.name: both.edited_tests(spec) for spec in real}
     return scope
 
 

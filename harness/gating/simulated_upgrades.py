@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain, islice
-from typing import Literal
+from itertools import islice
 
 import msgspec
 from msgspec.structs import replace
@@ -20,28 +19,24 @@ from msgspec.structs import replace
 from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
 from harness.campaigns.jobs import Batch, Failure, results
-from harness.campaigns.limits import SpentError, within
+from harness.campaigns.limits import SpentError
 from harness.campaigns.worker_pool import LocalPool
 from harness.diagnosis.severity import signs
 from harness.errors import HarnessError, one_line
 from harness.gating.answers import Inquiry
-from harness.hunting.execute_short_runs import LIMITS
+from harness.gating.attribution import BASE, CHANGE, UPGRADING, Case, Origin, Outcome, Round
+from harness.gating.origin import ERROR, SHORT, Simulated, execute
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.preparation import prepare
 from harness.hunting.recipe import upgrading
 from harness.hunting.space import SearchSpace, search_space
-from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import upgraded_from
 from harness.planning.upgrades import is_upgrade, old_settings
 from harness.planning.versions import root_of, source_of
-from harness.running.run import Recording
 from harness.sim import probes
 from harness.sim.environment import seldom_collecting
-
-Origin = Literal["base", "new", "mixed"]
-"""where a failure occurs: on the base alone, on the new version alone, or only with both"""
 
 ENOUGH, ENOUGH_WITH_BREAK = 600, 60
 """how many runs are made at most; once a break is known, the rest only looks for a second one"""
@@ -54,14 +49,10 @@ CHECKED_MIN = 10
 BATCH = 5
 LONGER_EVERY, LONGER_TIMES = 3, 6
 """One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
-CONTROLS, CONTROLS_PER_RUN, CONTROLS_S = 30, 5, 4.0
-"""The base alone gets this many other seeds on a failing schedule, and this many runs for each that it took to find
-the failure. They end after this much CPU time, or this long after the answer is due.
-"""
-RECURRENCES = 3
-"""an anomaly beside one that the base has may be its consequence, so it is examined only if it occurs this often"""
-ERROR = "run:error"
-"""in place of an anomaly: the run could not be completed"""
+DRAWN_PER_RUN = 5
+"""a failure that the base lacks gets this many rounds with other schedules for each run that it took to find"""
+ROUNDS_S = 12.0
+"""the rounds of a failure end after this much CPU time, or this long after the answer is due"""
 
 
 class Trial(msgspec.Struct):
@@ -90,8 +81,8 @@ class Simulation:
     crossed: Counter[str] = field(default_factory=Counter)
     mismatches: dict[tuple[str, str, str], tuple[Anomaly, RunSpec]] = field(default_factory=dict)
     """by kind, tag and field: the first anomaly and its run"""
-    failures: dict[Origin, Trial] = field(default_factory=dict)
-    """the first failing run of each origin, among those in which every message and record was read correctly"""
+    failures: dict[Origin, Case] = field(default_factory=dict)
+    """the first failure of each origin, among the runs in which every message and record was read correctly"""
     reaching: dict[int, list[RunSpec]] = field(default_factory=dict)
     """changed statement -> the runs that executed it"""
 
@@ -132,23 +123,52 @@ def on_new(spec: RunSpec) -> RunSpec:
     return replace(spec, upgrade_from=spec.version or str(root_of(source_of(spec))))
 
 
+def in_arm(spec: RunSpec, arm: str) -> RunSpec:
+    return on_base(spec) if arm == BASE else on_new(spec) if arm == CHANGE else spec
+
+
+class _Upgrades(Simulated):
+    """Attributes the failures of simulated upgrades."""
+
+    def __init__(self, inquiry: Inquiry, space: SearchSpace) -> None:
+        super().__init__(inquiry.base)
+        self._inquiry = inquiry
+        self._space = space
+        self._until = 0.0
+        self._until_cpu = 0.0
+
+    def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        return in_arm(spec, arm)
+
+    def cases(self, failed: Trial, runs: int) -> list[Case]:
+        """Examine the failure of the ``runs``-th run."""
+        self.limits = SHORT._replace(if_unknown=SHORT.if_unknown + DRAWN_PER_RUN * runs)
+        self._until = max(self._inquiry.until, time.monotonic()) + ROUNDS_S
+        self._until_cpu = time.process_time() + ROUNDS_S
+        return self.attribute(Outcome(failed.spec, anomalies=failed.signs, why=failed.error), UPGRADING)
+
+    def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
+        if time.monotonic() > self._until or time.process_time() > self._until_cpu:
+            return []
+        if done < SHORT.if_unknown:
+            return super().repeat(run, arms, done)
+        return [self.round_of(_run(self._space, run.spec.seed + ENOUGH + done), arms)]
+
+
 def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
-    """Run upgrades until there are enough, the time is up, or one fails that the base alone would not."""
-    found, of_base, seen = Simulation(), set[str](), Counter[str]()
+    """Run upgrades until there are enough, the time is up, or one fails because of the change."""
+    found = Simulation()
+    upgrades = _Upgrades(inquiry, space)
+    cases: list[Case] = []
     specs = (_next_run(space, inquiry.seed + number, found) for number in range(ENOUGH))
     spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
     with closing(_trials(specs, inquiry.jobs)) as trials:
         for trial in trials:
             found.add(trial)
-            own = [] if trial.mismatches else [sign for sign in trial.signs if sign not in of_base]
-            seen.update(own)
-            if own and (own == trial.signs or seen[own[0]] >= RECURRENCES):
-                trial.signs = own
-                origin, shown = _origin(inquiry, space, trial, found.runs, of_base)
-                found.failures.setdefault(origin, shown)
-                if origin != "base":
-                    break
-                of_base.update(shown.signs)
+            if trial.signs and not trial.mismatches:
+                cases += upgrades.cases(trial, found.runs)
+            if any(case.is_new for case in cases):
+                break
             # However slow the machine is, the first runs are made: without them there is no answer.
             is_due = inquiry.left_s() < 0 and (
                 found.checked >= CHECKED_MIN or found.runs >= ENOUGH_WITH_BREAK
@@ -156,6 +176,8 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
             is_late = inquiry.left_s() < spare_s and found.checked >= CHECKED_MIN
             if is_due or ((is_late or has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
                 break
+    for case in cases:
+        found.failures.setdefault(upgrades.origin(case), case)
     return found
 
 
@@ -174,30 +196,6 @@ def _run(space: SearchSpace, seed: int) -> RunSpec:
         return spec
     others = [fault for fault in spec.faults if not is_upgrade(fault.family)]
     return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
-
-
-def _origin(
-    inquiry: Inquiry, space: SearchSpace, failed: Trial, runs: int, of_base: set[str]
-) -> tuple[Origin, Trial]:
-    """Return where the failure of the ``runs``-th run occurs, and a run that shows it there.
-
-    ``of_base`` are the anomalies that the base has shown so far. A change of timing gives a seed another history,
-    so the base may pass this run and still have the defect.
-    """
-    spec, until = on_base(failed.spec), max(inquiry.until, time.monotonic()) + CONTROLS_S
-    same, until_cpu = _trial(spec), time.process_time() + CONTROLS_S
-    if failed.signs[0] in same.signs or not of_base.issuperset(same.signs):
-        return "base", same
-    reseeded = (replace(spec, seed=spec.seed + number) for number in range(1, CONTROLS + 1))
-    drawn = (on_base(_run(space, inquiry.seed + number)) for number in range(CONTROLS_PER_RUN * runs))
-    for control in map(_trial, chain(reseeded, drawn)):
-        if failed.signs[0] in control.signs:
-            return "base", control
-        if time.monotonic() > until or time.process_time() > until_cpu:
-            break
-    alone = _trial(on_new(failed.spec))
-    alone.signs = [sign for sign in alone.signs if sign not in of_base]
-    return ("new", alone) if alone.signs else ("mixed", failed)
 
 
 def _trials(specs: Iterator[RunSpec], jobs: int) -> Generator[Trial, None, None]:
@@ -235,12 +233,8 @@ def _trial(spec: RunSpec) -> Trial:
     """Execute a run without files."""
     probes.recent.clear()
     try:
-        with within(LIMITS):
-            planned = make_plan(spec)
-            recording = Recording(planned, None)
-            recording.make(None)
-            checked = recording.results()
-    except (Exception, SpentError) as e:  # noqa: BLE001  like a failure, an error may belong to one version or to the mix
+        planned, recording, checked = execute(spec)
+    except (Exception, SpentError) as e:  # noqa: BLE001
         return Trial(spec, [ERROR], error=one_line(str(e)))
     nothing = Result("unknown", Compatibility.name)
     compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)

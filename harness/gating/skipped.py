@@ -15,6 +15,12 @@ def without_base() -> Answer:
     return Answer(summary=summary, skipped=True, weak=["the base lacks the protocol"])
 
 
+def base_fails() -> Answer:
+    """Return the answer to a comparison with a base that fails without faults."""
+    summary = "The base fails without faults, so the change was not compared with it."
+    return Answer(summary=summary, skipped=True, weak=["the base fails without faults"])
+
+
 def not_simulated() -> Answer:
     """Return the answer to a question that needs simulated runs of the changed code, if there can be none."""
     return Answer(summary="Only real nodes run the changed code, so no simulation can test it.", skipped=True)

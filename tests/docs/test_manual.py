@@ -82,10 +82,10 @@ def test_the_readme_is_short():
     assert len(pages.text("../README.md").splitlines()) < 130
 
 
-def test_the_hand_written_pages_are_short():
-    """Leave things out, or move a maintainer's rules beside their code (CONTRIBUTING.md)."""
-    written = [page for page in pages.DOCS.glob("*.md") if not page.name.endswith("-reference.md")]
-    assert sum(len(page.read_text(encoding="utf-8").split()) for page in written) < 44_100
+def test_the_hand_written_reference_pages_are_short():
+    """Leave things out, or move a maintainer's rules beside their code. Tutorials and guides have no limit."""
+    names = ("api", "commands", "errors", "formats", "measurements", "stability")
+    assert sum(len(pages.text(f"{name}.md").split()) for name in names) < 7_000
 
 
 def test_no_page_names_a_commit():

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from harness.gating.real.attribution import Attribution, Case
+from harness.gating.attribution import Case
+from harness.gating.real.attribution import Attribution
 from harness.gating.real.runs import Run, Runs
 from harness.gating.real.subject import Subject
 from harness.hunting.preparation import Prepared
@@ -26,26 +28,40 @@ class Bench:
     """pairs of runs that show the costs"""
     under_kills: list[tuple[Run, Run]] = field(default_factory=list)
     """pairs of runs in which nodes were killed, which show the time to fail over"""
+    base_failure: Run | None = None
+    """the base's first run, if the base fails without faults"""
     is_rejected: bool = False
     """whether an answer has a finding that stops the change"""
 
     @property
     def has_failed(self) -> bool:
-        return self.is_rejected or self.has_new_failure
+        """Whether further runs cannot make the change pass."""
+        is_stuck = self.base_failure is not None and any(map(self.attribution.is_open, self.cases))
+        return self.is_rejected or self.has_new_failure or is_stuck
 
     @property
     def has_new_failure(self) -> bool:
         return any(case.is_new for case in self.cases)
 
     def pair(self, spec: RunSpec) -> tuple[Run, Run]:
-        """Execute a run on each version alone, at the same time. Examine a failure that only the change has."""
+        """Execute a run on each version alone, at the same time."""
         specs = {"base": self.subject.on_base(spec), "change": self.subject.on_change(spec)}
         base, change = self.runs.execute(specs)
-        self.attribution.saw_on_base(base)
-        old = [base.failure(sign) for sign in base.anomalies]
-        if not all(any(map(change.failure(sign).matches, old)) for sign in change.anomalies):
-            self.examine(change)
+        self.compare(base, change)
         return base, change
+
+    def compare(self, base: Run, change: Run) -> None:
+        """Examine a failure of the change, unless the base has it too and so proves it old."""
+        self.attribution.saw_on_base(base)
+        if self.attribution.shared or not all(base.has(change.failure(sign)) for sign in change.anomalies):
+            self.examine(change)
+
+    def observe(self, runs: Iterable[Run]) -> None:
+        """Note what these runs have used. Raises UsageError if a version did not run its own code."""
+        if evidence := self.subject.evidence:
+            evidence.add(runs)
+            evidence.check_copies()
+            self.attribution.shared = [*self.subject.shared, *evidence.shared()]
 
     def examine(self, run: Run) -> None:
         if not self.has_new_failure:

@@ -7,18 +7,19 @@ programs record their paths, and it is complete once it has ``BUILD_FILE``.
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import re
 import shutil
+import signal
 import subprocess
-from collections.abc import Callable, Iterator, Mapping
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
-
-import msgspec
-import psutil
+from typing import Any, NamedTuple
 
 from harness.errors import UsageError, one_line
 from harness.live.containers import engine
@@ -29,7 +30,10 @@ from splitbrain_io.platforms import require_linux
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """tells the build command how to tag an image"""
-LOG_LINES = 3
+NO_BUILD = "true"
+"""the build command of a system whose nodes compile their sources themselves, or do not use them"""
+RECORD_FORMAT = 2
+LOG_LINES = 30
 BUILD_S = 3600.0
 """a build that takes longer is assumed to hang"""
 TOOL_VARIABLE = re.compile(
@@ -44,16 +48,21 @@ Sources = Mapping[str, Path]
 
 
 class Build(NamedTuple):
-    version: str
-    """its directory or image"""
-    products: dict[str, str]
-    """a digest of each file that the command has made or changed, or of the image"""
+    """A copy of a version's files, and what the command has done there. Files have their names in the repository."""
 
-    def programs(self) -> list[str]:
-        """Return the paths in the repository of the products that can be run or loaded."""
-        files = files_below(Path(self.version))
-        made = (name for name in files if ascii(name) in self.products and not files[name].is_symlink())
-        return sorted(name for name in made if is_program(files[name]))
+    directory: Path
+    image: str = ""
+    """the tag of the image that it has made"""
+    products: Sequence[str] = ()
+    """the files that it has made or changed"""
+    read: Sequence[str] = ()
+    """the source files that it has read"""
+    period: tuple[float, float] = (0.0, 0.0)
+    """when it began and ended"""
+
+    @property
+    def version(self) -> str:
+        return self.image or str(self.directory)
 
 
 def is_program(file: Path) -> bool:
@@ -89,19 +98,19 @@ class Builder:
         inside = Path.cwd().relative_to(self.root)
         try:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
-            recipe = (self.root, self.command, self._variables(), self.makes_image, inside)
+            recipe = (RECORD_FORMAT, self.root, self.command, self._variables(), self.makes_image, inside)
             inputs = ascii((recipe, digests, sorted(edited.items())))
             tree = cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
             with _locked(tree):
                 if not (tree / BUILD_FILE).is_file() or (self.makes_image and not _image_id(tree)):
                     _copy(sources, edited, tree)
-                    record.write_bytes(msgspec.json.encode(self._products(name, tree, inside, digests)))
+                    record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
-            products = msgspec.json.decode(record.read_bytes(), type=dict[str, str])
+            products, read, period = json.loads(record.read_bytes())
         except OSError as e:
             raise UsageError(one_line(f"gate: cannot build {name}: {e}")) from e
-        return Build(_tag(tree) if self.makes_image else str(tree), products)
+        return Build(tree, _tag(tree) if self.makes_image else "", products, read, tuple(period))
 
     def _variables(self) -> dict[str, str]:
         """Return the environment variables that the command names, and those of compilers."""
@@ -111,61 +120,82 @@ class Builder:
         names = (name for name in sorted(os.environ) if name in named or TOOL_VARIABLE.fullmatch(name))
         return {name: os.environ[name] for name in names}
 
-    def _products(self, name: str, tree: Path, inside: Path, sources: Mapping[str, str]) -> dict[str, str]:
+    def _executed(self, name: str, tree: Path, inside: Path, sources: Mapping[str, str]) -> list[Any]:
+        """Run the command, and return the last three fields of its ``Build``."""
         (tree / inside).mkdir(parents=True, exist_ok=True)
         if self.command is None:
-            return {}
+            return [[], [], [0.0, 0.0]]
         self.note(f"building {name}")
-        _run(self.command, name, tree, inside)
-        if not self.makes_image:
-            found = {path: digest(file) for path, file in files_below(tree).items()}
-            return {ascii(path): one for path, one in found.items() if one != sources.get(path)}
-        if image := _image_id(tree):
-            return {IMAGE_VARIABLE: image}
-        raise UsageError(f"gate: --build: expected it to tag an image as ${IMAGE_VARIABLE}, but it did not")
+        began = time.time()
+        self._run(self.command, name, tree, inside)
+        period = [began, time.time()]
+        read = [path for path in sources if _was_read(tree / path)]
+        products = [path for path, file in files_below(tree).items() if digest(file) != sources.get(path)]
+        if not all(_was_read(tree / path) for path in sources):  # this file system has not noted the digests
+            read = list(sources)
+        if self.makes_image and not _image_id(tree):
+            raise UsageError(
+                f"gate: --build: expected it to tag an image as ${IMAGE_VARIABLE}, but it did not"
+            )
+        return [products, read, period]
+
+    def _run(self, command: str, name: str, tree: Path, inside: Path) -> None:
+        log = tree.with_suffix(".log")
+        variables = {**os.environ, IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
+        with log.open("wb") as output:
+            shell = subprocess.Popen(  # noqa: S602 (the user's own command)
+                command,
+                shell=True,
+                cwd=tree / inside,
+                env=variables,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                process_group=0,
+            )
+        try:
+            with _killed_on_error(shell):
+                problem = f"exit status {shell.returncode}" if shell.wait(BUILD_S) else ""
+        except subprocess.TimeoutExpired:
+            problem = f"no result within {BUILD_S / 60:g} minutes"
+        if problem:
+            lines = log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:] or ["no output"]
+            for line in lines[:-1]:
+                self.note(f"  | {line}")
+            raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {lines[-1]}"))
 
 
-def _run(command: str, name: str, tree: Path, inside: Path) -> None:
-    log = tree.with_suffix(".log")
-    variables = {**os.environ, IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
-    with log.open("wb") as output:
-        shell = subprocess.Popen(  # noqa: S602 (the user's own command)
-            command,
-            shell=True,
-            cwd=tree / inside,
-            env=variables,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-        )
+@contextmanager
+def _killed_on_error(shell: subprocess.Popen[bytes]) -> Iterator[None]:
+    """Kill a build's processes if the block raises an exception, or if the gate is terminated meanwhile."""
+    endings = (signal.SIGTERM, signal.SIGHUP)
+    handlers = [signal.signal(ending, lambda number, _: sys.exit(128 + number)) for ending in endings]
     try:
-        problem = f"exit status {shell.returncode}" if shell.wait(BUILD_S) else ""
-    except subprocess.TimeoutExpired:
-        problem = f"no result within {BUILD_S / 60:g} minutes"
-    finally:
-        _end(shell)
-    if problem:
-        last = " ".join(log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:]) or "no output"
-        raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {last}"))
-
-
-def _end(shell: subprocess.Popen[bytes]) -> None:
-    """Kill a build that is still running, with the processes that it has started."""
-    if shell.poll() is None:
-        parent = psutil.Process(shell.pid)
-        for process in (parent, *parent.children(recursive=True)):
-            with suppress(psutil.Error):
-                process.kill()
+        yield
+    except BaseException:
+        with suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
         shell.wait()
+        raise
+    finally:
+        for ending, handler in zip(endings, handlers, strict=True):
+            signal.signal(ending, handler)
 
 
 def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path) -> None:
+    """Copy the files as new and unread, because a compiler's cache may trust their times."""
     shutil.rmtree(tree, ignore_errors=True)  # an earlier build has failed
+    now = time.time()
     for path, file in sources.items():
         (tree / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy2(file, tree / path, follow_symlinks=path in edited)
+        shutil.copy(file, tree / path, follow_symlinks=path in edited)
         if path in edited:
             (tree / path).write_bytes(edited[path])
+        os.utime(tree / path, (0, now), follow_symlinks=False)
+
+
+def _was_read(file: Path) -> bool:
+    return not os.path.lexists(file) or file.lstat().st_atime_ns != 0
 
 
 @contextmanager

@@ -14,8 +14,9 @@ from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
 from harness.gating import skipped
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.correctness import QuietProgress
+from harness.gating.floor import ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run
 from harness.gating.real.runtime_runs import runtime_runs
@@ -24,12 +25,16 @@ from harness.hunting.orchestration import open_runner
 from harness.hunting.real_recipes import OF_A_GATE
 from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.scheduler import Bounds, Goal
+from harness.planning.upgrades import is_upgrade
 from harness.storage.store import Store
-from nemeses.phrases import count
+from nemeses import registry as nemeses
+from nemeses.phrases import count, listing
 from splitbrain_io.console import console
 
 RUNS_MIN = 2
-"""how many runs with effective faults need a verdict"""
+"""how many runs with effective faults need a verdict, however short the budget is"""
+START_S = 30.0
+"""the next run may take this much longer than twice the last"""
 
 
 class RealHunt:
@@ -48,6 +53,8 @@ class RealHunt:
         kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
+        self._extra_time = ExtraTime(self.scheduler)
+        self._began = time.monotonic()
 
     def run(self) -> None:
         if self._bench.subject.is_runtime and not self._bench.has_failed:
@@ -67,7 +74,38 @@ class RealHunt:
     def _stops(self, _job: Job | Batch, result: object) -> bool:
         if isinstance(result, Entry):
             self._add(Run.of(result, self._runner.folder))
-        return self._bench.has_new_failure or not self._bench.runs.has_time()
+            self._extra_time.adjust(self._wanted_s(), 2 * result.elapsed_s + START_S)
+        return self._bench.has_failed or not self._bench.runs.has_time()
+
+    def _wanted_s(self) -> float:
+        """Return the extra time for work without which the change cannot pass. A quarter stays for attribution."""
+        floor = self._bench.subject.floor
+        is_below_floor = floor.is_required and (self._untried() or self._valid < floor.runs)
+        if self._valid and self._checked >= RUNS_MIN and not is_below_floor:
+            return 0.0
+        own_s = max(0.0, self.scheduler.within_s() - self._extra_time.granted_s)
+        return max(0.0, self._bench.runs.until - time.monotonic() - own_s - floor.extra_s / 4)
+
+    @property
+    def _valid(self) -> int:
+        return sum(run.is_valid for run in self.runs)
+
+    @property
+    def _checked(self) -> int:
+        entries = [run.entry for run in self.runs if run.entry and not run.unknown]
+        return sum(any(one.effective for one in entry.bite.values()) for entry in entries)
+
+    def _fault_types(self) -> list[str]:
+        """Return the types that apply to the system. Upgrades have their own question, and sweeps no end."""
+        space, tried = self.scheduler.space, self._runner.state.tried
+        names = space.turns[: space.first_pass] or space.nemesis or space.faults
+        types = dict.fromkeys(name.partition(":")[0] for name in names)
+        left_out = {*nemeses.SIMULATED, *(tried.dropped if tried else ())}
+        return [name for name in types if name not in left_out and not is_upgrade(name)]
+
+    def _untried(self) -> list[str]:
+        runs = Counter(name for run in self.runs if run.entry for name in _tried_types(run.entry))
+        return [name for name in self._fault_types() if runs[name] < self._bench.subject.floor.fault_runs]
 
     def _add(self, run: Run) -> None:
         self.runs.append(run)
@@ -88,33 +126,54 @@ class RealHunt:
         counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
         if counts:
             summary = f"The hunt made {count(len(self.runs), 'run')}: {counts}."
-        elif self._bench.has_new_failure:
+        elif self._bench.has_failed:
             summary = "The change failed before the hunt began."
         else:
             summary = "The hunt made no run."
         answer = Answer(
             summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
         )
-        if not self._bench.has_new_failure:
+        if self._bench.is_rejected:
+            answer.undecided = "the change has already failed another question"
+        elif not self._bench.has_failed:
             answer.undecided = next(self._doubts(), "")
+            self._check_floor(answer)
         answer.weak += self._weak
-        if state.tried and state.tried.first_pass:
-            answer.weak.append("the hunt had no time for its first pass over the faults")
-        if not verdicts["valid"]:
-            answer.weak.append("no run of the hunt was valid")
+        if base := self._bench.base_failure:
+            nodes = count(base.spec.nodes, "node")
+            text = f"The base fails without faults, on {nodes}, so the change was hunted alone."
+            details = headline(base.directory) or [base.why]
+            answer.findings.append(
+                Finding(text=text, level="warning", details=details, run=str(base.directory))
+            )
         self._bench.attribution.report(self._bench.cases, answer)
         return answer
 
+    def _check_floor(self, answer: Answer) -> None:
+        floor, hunted_s = self._bench.subject.floor, time.monotonic() - self._began
+        if untried := self._untried():
+            share = 1 - len(untried) / len(self._fault_types())
+            what = f"fewer than {count(floor.fault_runs, 'run')}" if floor.fault_runs > 1 else "no run"
+            floor.missed(answer, f"{what} tried {listing(untried)}", share, hunted_s)
+        elif self._valid < floor.runs:
+            what = f"only {self._valid} of the required {floor.runs} runs were valid"
+            floor.missed(answer, what, self._valid / floor.runs, hunted_s)
+
     def _doubts(self) -> Iterator[str]:
-        if self._bench.is_rejected:
-            yield "the change has already failed another question"
         state = self._runner.state
         yield from (entry.why for entry in state.runs if entry.failed or entry.refused)
         yield from state.tried.unconfirmed if state.tried else ()
         unknown = [run.unknown for run in self.runs if run.unknown]
         if 2 * len(unknown) > len(self.runs):
             yield f"most runs had no verdict, such as: {unknown[0]}"
-        entries = [run.entry for run in self.runs if run.entry and not run.unknown]
-        checked = sum(any(one.effective for one in entry.bite.values()) for entry in entries)
-        if checked < RUNS_MIN:
-            yield f"allow more --minutes: {count(checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+        if self._checked < RUNS_MIN:
+            yield f"allow more --minutes: {count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+        if not self._valid:
+            yield "no run of the hunt was valid"
+
+
+def _tried_types(entry: Entry) -> set[str]:
+    """Return the fault types that a run has tried. One that cannot take effect does not apply, so it counts too."""
+    if entry.verdict == "valid" or entry.undecided == "bite":
+        return {name.partition(":")[0] for name in entry.nemesis}.union(entry.bite)
+    return {name for name, faults in entry.bite.items() if faults.effective and entry.verdict == "invalid"}

@@ -22,11 +22,11 @@ from harness.planning.run_options import COUNT_SYNCS, SETTLING_S
 from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
 
-DECIDING = ("cpu", "bytes", "packets", "messages", "syncs", "latency_p50")
+DECIDING = ("cpu", "bytes", "packets", "messages", "syncs", "latency_p50", "unanswered")
 TOLERANCES = {"latency_p50": 100 * WIDE_TOLERANCE}
 """percentages that differ from those of simulated runs"""
-LEVEL = SURE / 5
-"""A system has packets or messages, so five metrics share the significance level. Nine pairs can reach it."""
+LEVEL = SURE / 6
+"""A system has packets or messages, so six metrics share the significance level. Ten pairs can reach it."""
 PAIRS_MIN, PAIRS_MAX = LOOKS[0], 24
 RUN_S = 5.0
 
@@ -105,9 +105,8 @@ def _answer(pairs: Pairs, under_kills: Pairs, tolerances: Mapping[str, float]) -
     measured = [result.name for result in results]
     absent = [name for name in DECIDING if name not in measured]
     rest = f"; not measured: {', '.join(absent)}" if absent else ""
-    found = Answer(
-        summary=f"Compared {listing(measured) or 'nothing'} in {count(len(pairs), 'pair')} of runs{rest}."
-    )
+    runs_of = f"{count(len(pairs), 'pair')} of runs" + (f" of {pairs[0][0].spec.workload}" if pairs else "")
+    found = Answer(summary=f"Compared {listing(measured) or 'nothing'} in {runs_of}{rest}.")
     found.table = [HEADINGS, *(table_row(result, "no faults") for result in results)]
     for where, runs, names in (
         ("no faults", pairs, ["latency_p99"]),

@@ -9,15 +9,18 @@ from msgspec.structs import replace
 
 from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.attribution import UPGRADING, Case
 from harness.gating.deployment import MIXED
-from harness.gating.real.attribution import Case, finding_of
+from harness.gating.real.attribution import finding_of
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
 from harness.hunting import bare_quorums
 from harness.hunting.first_pass import CALM_MS, CRASH_MS
+from harness.hunting.first_runs import telling
 from harness.hunting.space import runnable
 from harness.planning.spec import RunSpec
 from harness.storage import logs
+from harness.storage.store import slug
 from nemeses.fault import Fault
 from nemeses.phrases import count, listing
 from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
@@ -33,7 +36,9 @@ WORDS = {
 RECOVERIES, RUN_S = 12, (10.0, 60.0)
 """the length of a run in recovery times, and its bounds"""
 CONTROLS = 2
-"""how often the new version alone must pass a schedule before the mixture of versions is blamed"""
+"""how often the new version alone must pass a schedule in which a line accepts a break"""
+WORKLOADS_MAX = 4
+"""how many of the workloads that a system declares are upgraded"""
 
 
 class Deployments:
@@ -45,7 +50,6 @@ class Deployments:
         self._runs: dict[str, Run] = {}
         self._cases: list[Case] = []
         self._breaks: dict[str, Finding] = {}
-        self._unexamined: list[str] = []
 
     def run(self, inquiry: Inquiry) -> None:
         bench = self._bench
@@ -56,10 +60,9 @@ class Deployments:
         if first := next((run for run in self._runs.values() if run.entry), None):
             bench.under_kills.append(bench.pair(first.spec))
         for name, run in self._runs.items():
-            if not (MIXED in self._breaks or bench.has_new_failure):
+            is_stopped = bench.has_new_failure or any(key not in self._accepted for key in self._breaks)
+            if run.anomalies and not is_stopped and _key(name) not in self._breaks:
                 self._examine(name, run)
-            elif run.anomalies:
-                self._unexamined.append(WORDS[name])
 
     def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
         space, subject = self._bench.prepared.space, self._bench.subject
@@ -73,57 +76,63 @@ class Deployments:
             yield name, replace(plain, nemesis=[f"{NAME}:{name}"])
         if bare_quorums.is_possible(space):
             yield from ((name, spec) for name, spec in catch_up_runs(plain) if spec.time_limit <= max(RUN_S))
+        declared = space.workloads if space.system.workloads or subject.choices.workloads else ()
+        others = [name for name in dict.fromkeys((*telling(space.workloads), *declared)) if name in declared]
+        for workload in [name for name in others if name != plain.workload][: WORKLOADS_MAX - 1]:
+            yield (
+                f"{ROLLING}-{slug(workload)}",
+                replace(plain, workload=workload, nemesis=[f"{NAME}:{ROLLING}"]),
+            )
 
     def _examine(self, name: str, run: Run) -> None:
-        bench = self._bench
-        key = ROLLBACK if name == ROLLBACK else MIXED
-        if key in self._accepted and run.anomalies and self._passes_alone(run):
+        attribution, key = self._bench.attribution, _key(name)
+        subject = _words(name, run).capitalize()
+        if key in self._accepted and self._passes_alone(run):
             # An intended break needs no proof, whose repetitions would take the time of the hunt.
-            text = (
-                f"{WORDS[name].capitalize()} failed where the new version alone passed: {run.anomalies[0]}."
-            )
+            text = f"{subject} failed where the new version alone passed: {run.anomalies[0]}."
             self._breaks[key] = Finding(text=text, key=key, details=[run.why], run=str(run.directory))
             return
-        for case in bench.attribution.examine(run):
-            if not case.is_new:
+        for case in attribution.examine(run, UPGRADING):
+            origin, sign = attribution.origin(case), case.failure.sign
+            if origin == "mixed":
+                self._breaks[key] = finding_of(
+                    case, f"{subject} fails where each version alone passes: {sign}.", key
+                )
+            elif origin == "new":  # it is no incompatibility, so no line accepts it
+                self._breaks[""] = finding_of(
+                    case, f"{subject} fails, and so does the new version alone: {sign}."
+                )
+            else:
                 self._cases.append(case)
-                continue
-            controls = self._controls(run)
-            if failed := next((one for one in controls if case.sign in one.anomalies), None):
-                bench.examine(failed)
-            if any(one.unknown for one in controls) or bench.has_new_failure:
-                self._cases.append(case)  # it may be no incompatibility, so no line accepts it
-                continue
-            text = f"{WORDS[name].capitalize()} fails where each version alone passes: {case.sign}."
-            self._breaks[key] = finding_of(case, text, key)
-
-    def _controls(self, run: Run) -> list[Run]:
-        """Repeat a run with the new version alone."""
-        alone = self._bench.subject.on_change(run.spec)
-        return self._bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
 
     def _passes_alone(self, run: Run) -> bool:
-        return not any(one.anomalies or one.unknown for one in self._controls(run))
+        alone = self._bench.subject.on_change(run.spec)
+        controls = self._bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
+        return not any(one.anomalies or one.unknown for one in controls)
 
     def answer(self, unmixed: Iterable[Run]) -> Answer:
         """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""
         if not self._runs:
-            return Answer(summary="The change fails without faults, so no upgrade was run.", skipped=True)
+            is_same = self._bench.subject.base is None
+            why = (
+                "Both versions have the same images and services"
+                if is_same
+                else "The change fails without faults"
+            )
+            return Answer(summary=f"{why}, so no upgrade was run.", skipped=True)
         checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
-        answer = Answer(
-            summary=f"Ran {listing(checked) or 'no upgrade'}.", findings=list(self._breaks.values())
-        )
+        workloads = listing(list(dict.fromkeys(run.spec.workload for run in self._runs.values())))
+        summary = f"Ran {listing(list(dict.fromkeys(checked))) or 'no upgrade'}. Workloads: {workloads}."
+        answer = Answer(summary=summary, findings=list(self._breaks.values()))
         if CANARY in self._runs and not {NEW_LAGS, OLD_LAGS} <= self._runs.keys():
             answer.summary += (
                 " Catching up between versions after a partition was not tested in both directions."
             )
         for name, run in self._runs.items():
             if run.unknown:
-                answer.undecided = f"{WORDS[name]} could not be checked: {run.unknown}"
+                answer.undecided = f"{_words(name, run)} could not be checked: {run.unknown}"
             elif run.anomalies and self._bench.has_new_failure and not self._cases:
-                answer.undecided = f"{WORDS[name]} failed, but so does the new version alone"
-        if self._unexamined:
-            answer.weak.append(f"{listing(self._unexamined)} failed too, which was not examined")
+                answer.undecided = f"{_words(name, run)} failed, but so does the new version alone"
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
@@ -148,12 +157,21 @@ def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:
         yield name, bare_quorums.with_handovers(replace(plain, faults=steps), [handover])
 
 
+def _key(name: str) -> str:
+    return ROLLBACK if name == ROLLBACK else MIXED
+
+
+def _words(name: str, run: Run) -> str:
+    return WORDS.get(name) or f"{WORDS[ROLLING]} of {run.spec.workload}"
+
+
 def _described(name: str, run: Run) -> str:
+    words = WORDS.get(name, WORDS[ROLLING])
     partitions = run.entry.bite.get("partition") if run.entry else None
     if partitions and not partitions.effective:
-        return f"{WORDS[name]} (its partitions had no effect)"
+        return f"{words} (its partitions had no effect)"
     kills = sum(fault.family == "kill" for fault in run.spec.faults)
-    return f"{WORDS[name]} with {count(kills, 'kill')}" if kills else WORDS[name]
+    return f"{words} with {count(kills, 'kill')}" if kills else words
 
 
 def mixed_exceptions(mixed: Sequence[Run], unmixed: Iterable[Run]) -> Iterator[Finding]:

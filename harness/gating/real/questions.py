@@ -4,42 +4,34 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.side_by_side import most_clusters
-from harness.campaigns.worker_pool import LocalPool
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating import acceptance, skipped
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.real import costs, tested
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
 from harness.gating.real.correctness import RealHunt
 from harness.gating.real.deployment import Deployments
-from harness.gating.real.runs import Run, Runs
-from harness.gating.real.shared_programs import reject_shared
+from harness.gating.real.first_runs import FirstRuns
+from harness.gating.real.runs import Runs, Workers
 from harness.gating.real.subject import Subject
 from harness.hunting import load
 from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
-from harness.planning.run_options import COUNT_SYNCS
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
-from harness.running.unused_versions import unused_versions
-from harness.storage.launch import read_launches
-from harness.storage.store import RESULTS_FILE
 
 COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
 """of the budget: the most for costs that do not look worse, and the least for the hunt"""
-OVERRUN_SHARE, OVERRUN_MIN_S = 0.5, 300.0
-"""by how much the gate may exceed its budget in order to decide"""
 CLUSTERS_MAX = 10
 """enough for the five pairs that can attribute a failure"""
 FIRST_RUN_S = 3600.0
@@ -64,31 +56,45 @@ class RealQuestions:
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
         subject = self.subject
-        with LocalPool(min(subject.choices.clusters or CLUSTERS_MAX, most_clusters(subject.spec))) as pool:
+        with Workers(min(subject.choices.clusters or CLUSTERS_MAX, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
             accepted = {line.key for line in self.accepting if line.protocol == subject.spec.name}
             deployments = Deployments(bench, accepted)
-            self._try_without_faults(bench)
-            if not (subject.is_runtime or bench.has_new_failure):
-                with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
-                    deployments.run(inquiry)
-                bench.is_rejected = self._stops(deployments.answer([]))
-            with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
-                slower = self._costs(inquiry, bench, tolerances)
-            bench.is_rejected |= self._stops(slower)
+            slower = (
+                skipped.base_fails() if bench.base_failure else self._compare(bench, deployments, tolerances)
+            )
             hunt_s = max(self._until - time.monotonic(), HUNT_SHARE * subject.seconds)
             with self._asking(CORRECT, min(hunt_s, bench.runs.until - time.monotonic())) as inquiry:
                 hunt = RealHunt(inquiry, bench)
                 hunt.run()
+        bench.observe([*bench.runs.ended, *hunt.runs])
         answers = {CORRECT: hunt.answer()}
         answers[CORRECT].weak += self._weak
-        if not subject.is_runtime:  # each built-in protocol has its own answer
+        if subject.evidence and subject.evidence.of_test():
+            answers[CHECKED] = tested.of_edited_tests(subject.evidence)
+        if bench.base_failure:
+            answers[DEPLOYABLE] = skipped.base_fails()
+        elif not subject.is_runtime:  # each built-in protocol has its own answer
             unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
             answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
         answers[SLOWER] = slower
         answers[TESTED] = self._tested(bench, hunt, required=require_tested)
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
+
+    def _compare(self, bench: Bench, deployments: Deployments, tolerances: Mapping[str, float]) -> Answer:
+        """Try a load and the upgrades, and return the answer about costs."""
+        subject = self.subject
+        if not bench.has_new_failure:
+            self._try_without_faults(bench)
+        if subject.base and not (subject.is_runtime or bench.has_new_failure):
+            with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
+                deployments.run(inquiry)
+            bench.is_rejected = self._stops(deployments.answer([]))
+        with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
+            slower = self._costs(inquiry, bench, tolerances)
+        bench.is_rejected |= self._stops(slower)
+        return slower
 
     def _try_without_faults(self, bench: Bench) -> None:
         """Look for a failure that needs no fault, which is cheapest to attribute in a brief run without any."""
@@ -121,18 +127,17 @@ class RealQuestions:
         tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
         return tested.answer(self.subject, tried, runs, self.directory, required=required)
 
-    def _bench(self, pool: LocalPool) -> Bench:
+    def _bench(self, pool: Workers) -> Bench:
         subject = self.subject
         self.note(f"{subject.spec.name}: finding its workloads and faults")
         runs = Runs(pool, self.directory / "runs", time.monotonic() + FIRST_RUN_S)
         accepted = acceptance.old_failures(self.accepting, subject.spec.name)
         bench = Bench(subject, self._prepared(), runs, Attribution(subject, runs, accepted, self._indented))
         self.note(f"{subject.spec.name}: running both versions without faults")
-        self._try_base(bench)
+        FirstRuns(bench, self.seed, self._indented).run()
         if is_stack(subject.spec):  # its images have been built by now
             self._until = time.monotonic() + subject.seconds
-        runs.due = self._until
-        runs.until = self._until + max(OVERRUN_SHARE * subject.seconds, OVERRUN_MIN_S)
+        runs.until = self._until + subject.floor.extra_s
         return bench
 
     def _find_workloads(self) -> Prepared:
@@ -143,7 +148,7 @@ class RealQuestions:
         """
         spec, choices = self.subject.spec, self.subject.choices
         attempt = partial(prepare, say=self._indented, workload=choices.workloads, nemesis=choices.nemesis)
-        if is_stack(spec):
+        if is_stack(spec) or self.subject.base is None:
             return attempt(spec, self._until + FIRST_RUN_S)
         try:
             return attempt(replace(spec, version=self.subject.base), self._until)
@@ -155,7 +160,8 @@ class RealQuestions:
     def _prepared(self) -> Prepared:
         """Return the workloads, faults and recovery time for runs of the change."""
         subject, choices = self.subject, self.subject.choices
-        with as_usage_error(UsageError, "gate: "):
+        explained = subject.evidence.naming_ignored_files() if subject.evidence else nullcontext()
+        with explained, as_usage_error(UsageError, "gate: "):
             prepared = self._find_workloads()
         space = prepared.space
         stated = choices.stated | ({"nodes"} & space.system.run_defaults.keys())
@@ -164,35 +170,13 @@ class RealQuestions:
             prepared, space=replace(space, base=subject.unmarked(space.base), stated=stated, leads=leads)
         )
 
-    def _try_base(self, bench: Bench) -> None:
-        """Find out whether the base starts with its syncs counted. Raises UsageError if it does not run at all."""
-        space = bench.prepared.space
-        for counts_syncs in dict.fromkeys((COUNT_SYNCS.scope.includes(space.base, space.system), False)):
-            spec = replace(costs.cost_run(space, self.seed, counts_syncs=counts_syncs), time_limit=1.0)
-            [run] = bench.runs.execute({"base": self.subject.on_base(spec)})
-            if run.entry is not None:
-                bench.counts_syncs = counts_syncs
-                bench.attribution.saw_on_base(run)
-                _check_version(self.subject, run)
-                return
-        raise UsageError(one_line(f"gate: the base does not run: {run.why}"))
-
     @contextmanager
     def _asking(self, question: str, seconds: float) -> Iterator[Inquiry]:
         subject, began = self.subject, time.monotonic()
         self.note(f"{subject.spec.name}: {question} ({max(0, self._until - began):.0f} s of the budget left)")
         until = began + max(1.0, seconds)
-        yield Inquiry(subject.spec, subject.base, self.seed, 1, self.directory, until, self._indented)
+        yield Inquiry(subject.spec, subject.base or "", self.seed, 1, self.directory, until, self._indented)
         self._seconds[question] = time.monotonic() - began
 
     def _indented(self, text: str) -> None:
         self.note(f"  {text}")
-
-
-def _check_version(subject: Subject, run: Run) -> None:
-    """Raise UsageError if the base's nodes ran the same as the change's would."""
-    for launch in read_launches(run.directory).values():
-        reject_shared(subject, launch.command, run.directory)
-    world = msgspec.json.decode((run.directory / RESULTS_FILE).read_bytes())["summary"]["world"]
-    for result in unused_versions(world.get("unused_versions", ())):
-        raise UsageError(f"gate: {result.why}; a program that git ignores needs --build")

@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, field
+from dataclasses import replace as with_fields
+from functools import partial
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
 from harness.campaigns.campaign import Planned
-from harness.campaigns.jobs import Failure, Job, Place, results
+from harness.campaigns.jobs import Batch, Failure, Job, results
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
+from harness.campaigns.worker_pool import LocalPool
 from harness.comparing.sides import figures_of
-from harness.diagnosis.identity import Identity
+from harness.gating.attribution import Outcome
+from harness.gating.real.client_files import observed
 from harness.hunting.first_runs import telling
-from harness.hunting.space import LIVE_NODES, SearchSpace
+from harness.hunting.space import SearchSpace, trial_nodes
 from harness.planning.spec import RunSpec
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.storage import node_data
@@ -31,27 +37,17 @@ GAP_SHARE = 0.1
 
 
 @dataclass(frozen=True)
-class Run:
-    """What a run has shown. ``spec`` repeats it with the same schedule."""
+class Run(Outcome):
+    """What a run on a real cluster has shown."""
 
-    spec: RunSpec
-    directory: Path = Path()
-    anomalies: Sequence[str] = ()
-    """as ``checker:anomaly``, the worst first"""
-    unknown: str = ""
-    """why it has no verdict; empty if it has one"""
-    why: str = ""
-    side_effects: Sequence[str] = ()
-    """the anomalies that probably follow from a worse one"""
-    is_doubtful: bool = False
-    """whether a lack of CPU may explain all anomalies"""
     figures: Mapping[str, float] = field(default_factory=dict)
     entry: Entry | None = None
-    failures: Sequence[Identity] = ()
+    client_files: frozenset[Path] = frozenset()
+    """what its worker has imported or opened"""
 
-    def failure(self, sign: str) -> Identity:
-        """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
-        return Identity(sign, crash=next((one.crash for one in self.failures if sign in one.signs), ""))
+    @property
+    def is_valid(self) -> bool:
+        return not (self.anomalies or self.unknown)
 
     @classmethod
     def of(cls, entry: Entry, parent: Path) -> Run:
@@ -72,37 +68,59 @@ class Run:
             entry.why,
             [sign for failure in entry.failures for sign in failure.also],
             is_starved,
+            entry.failures,
             figures_of(parent, entry),
             entry,
-            entry.failures,
         )
+
+
+class Workers(LocalPool):
+    """Observes the files of the client. The base's own client gets other workers, because modules stay imported."""
+
+    def __init__(self, runs: int) -> None:
+        super().__init__(runs)
+        self.base_client = ""
+        self.search_path: Sequence[str] = ()
+        """from where that client imports"""
+        self.client_files: dict[str, frozenset[Path]] = {}
+        """the name of a job that has ended -> what its worker has read"""
+        self._of_base = LocalPool(runs)
+
+    def __exit__(self, *error: object) -> None:
+        self._of_base.__exit__(*error)
+        super().__exit__(*error)
+
+    def begin(self, job: Job | Batch) -> Future[Any]:
+        assert isinstance(job, Job)
+        if job.spec.system == self.base_client:
+            return self._of_base.begin(Batch(job.name, partial(observed, job, self.search_path), job.spec))
+        return super().begin(Batch(job.name, partial(observed, job, ()), job.spec))
+
+    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+        result, self.client_files[job.name] = future.result()
+        return result
 
 
 class Runs:
     """Keeps the runs in ``directory``. Each is cut off at the monotonic time ``until``."""
 
-    def __init__(self, pool: Place, directory: Path, until: float) -> None:
+    def __init__(self, pool: Workers, directory: Path, until: float) -> None:
         self.until = until
-        self.due = until
-        """when the budget ends, and the overrun begins"""
         self.ended: list[Run] = []
-        self._pool = pool
+        self.pool = pool
         self._directory = directory
         self._numbers = count(1)
 
     def has_time(self) -> bool:
         return time.monotonic() < self.until
 
-    def is_overdue(self) -> bool:
-        return time.monotonic() > self.due
-
-    def pairs_that_fit(self, ended: Sequence[Run]) -> int:
+    def pairs_that_fit(self, ended: Sequence[Outcome]) -> int:
         """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts."""
-        uses = [run.entry.use for run in ended if run.entry and run.entry.use]
+        uses = [run.entry.use for run in ended if isinstance(run, Run) and run.entry and run.entry.use]
         if len(uses) < len(ended) or any(run.is_doubtful or run.unknown for run in ended):
             return 1
         heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
-        clusters = SideBySide(None, heaviest, self._pool.capacity(), nodes=ended[0].spec.nodes)
+        clusters = SideBySide(None, heaviest, self.pool.capacity(), nodes=ended[0].spec.nodes)
         return max(1, clusters.limit // 2)
 
     def execute(self, specs: Mapping[str, RunSpec], at_once: int = 2) -> list[Run]:
@@ -121,7 +139,7 @@ class Runs:
             gap_s = min(max(GAP_S), GAP_SHARE * named[name].time_limit)
             return replace(self._job(name, named[name]), delay_s=running // 2 * gap_s)
 
-        for job, result in results(self._pool, next_job):
+        for job, result in results(self.pool, next_job):
             ended[job.name] = result
         found = [self._run(name, spec, ended[name]) for name, spec in named.items()]
         self.ended += found
@@ -135,14 +153,16 @@ class Runs:
         directory = self._directory / name
         node_data.delete(directory)
         if isinstance(result, Entry):
-            return Run.of(result, self._directory)
-        if result.at_start:
-            return Run(spec, directory, [NO_START], why=result.message)
-        return Run(spec, directory, unknown=result.message, why=result.message)
+            run = Run.of(result, self._directory)
+        elif result.at_start:
+            run = Run(spec, directory, [NO_START], why=result.message)
+        else:
+            run = Run(spec, directory, unknown=result.message, why=result.message)
+        return with_fields(run, client_files=self.pool.client_files.pop(name, frozenset()))
 
 
 def plain_run(space: SearchSpace, seed: int, time_limit: float) -> RunSpec:
     """Return a run of the most telling workload without faults, at a pace that two clusters at once can keep."""
     base = replace(space.base, seed=seed, workload=telling(space.workloads)[0])
-    nodes = min(base.nodes, max(LIVE_NODES, space.system.nodes_min))
+    nodes = max(trial_nodes(base), min(base.nodes, space.system.nodes_min))
     return space.unless_stated(base, nodes=nodes, rate=min(base.rate, RATE_MAX), time_limit=time_limit)

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from harness.gating.floor import Floor
+from harness.gating.real.evidence import Evidence
 from harness.gating.real.marks import Marks
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
@@ -26,14 +28,19 @@ class Choices:
     nemesis: Sequence[str] = ()
     clusters: int | None = None
     minutes: float | None = None
+    min_runs: int | None = None
+    min_fault_runs: int = 1
 
 
-@dataclass(frozen=True)
+@dataclass
 class Subject:
-    """``spec`` runs the new version, and ``base`` is the old one as a value for ``upgrade_from``."""
+    """``spec`` runs the new version, and ``base`` is the old one as a value for ``upgrade_from``.
+
+    ``base`` is None if both versions have the same image, or the same services.
+    """
 
     spec: RunSpec
-    base: str
+    base: str | None
     choices: Choices = field(default_factory=Choices)
     marks: Marks = field(default_factory=Marks)
     marked_version: str | None = None
@@ -42,12 +49,22 @@ class Subject:
     """the changed files in which executed lines are not measured"""
     is_runtime: bool = False
     """whether the change is to Splitbrain's own host for protocols"""
-    programs: Sequence[str] = ()
-    """the paths in the repository of the programs that the base's build has made"""
+    evidence: Evidence | None = None
+    """None unless both versions come from the repository"""
+    shared: Sequence[str] = ()
+    """what differs between two versions of a stack, although the base's runs take it from the working tree"""
+    base_client: str = ""
+    """the base's own client file, if the change edits something that the client uses"""
+
+    @property
+    def floor(self) -> Floor:
+        usual = STACK_MINUTES if is_stack(self.spec) else MINUTES
+        minutes = self.choices.minutes or usual
+        return Floor(self.choices.min_runs or 0, self.choices.min_fault_runs, 60 * minutes, minutes >= usual)
 
     @property
     def seconds(self) -> float:
-        return 60 * (self.choices.minutes or (STACK_MINUTES if is_stack(self.spec) else MINUTES))
+        return self.floor.budget_s
 
     def marked(self, run: RunSpec) -> RunSpec:
         return replace(run, version=self.marked_version or self.spec.version)
@@ -61,7 +78,7 @@ class Subject:
 
     def on_base(self, run: RunSpec) -> RunSpec:
         """Return that run for the base alone: its nodes start on the old version, and stay on it."""
-        return replace(self.on_change(run), upgrade_from=self.base)
+        return replace(self.on_change(run), upgrade_from=self.base, system=self.base_client or run.system)
 
 
 def _without_upgrade(fault: Fault) -> Fault:

@@ -8,6 +8,7 @@ from pathlib import Path
 from harness.campaigns.hunt_coverage import Tried
 from harness.gating import untested
 from harness.gating.answers import Answer, Finding, Place
+from harness.gating.real.evidence import Evidence
 from harness.gating.real.runs import Run
 from harness.gating.real.subject import Subject
 from harness.planning.upgrades import is_upgrade
@@ -31,6 +32,8 @@ def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path,
     unreached = [line for line in tried.unreached if not is_upgrade(line)]  # those have their own question
     if missing := [*unreached, *reasons]:
         found.findings.append(Finding(text="Not tested by any run:", level="warning", details=missing))
+    if unread := subject.evidence.unread() if subject.evidence else []:
+        found.weak.append(f"no build, node or client was seen to read {listing(unread, FILES_MAX)}")
     return found
 
 
@@ -41,7 +44,7 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
         executed = marks.executed(directory)
         found = untested.answer(marks.edits, executed, required=required, run="run")
         if not executed:
-            found.weak.append("no node executed a changed statement, or the nodes import an installed copy")
+            found.weak.append("no node executed a changed statement")
         if subject.unmeasured:
             found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
     elif required:
@@ -51,12 +54,15 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
     return found
 
 
-def of_edited_tests(files: Sequence[Path]) -> Answer:
+def of_edited_tests(evidence: Evidence) -> Answer:
     """List the changed files of the client and the checks."""
-    text = "This file of the test is new or has changed, and both versions use its new content. Review it."
-    return Answer(
-        summary="The client and the checks come from the working tree.",
-        findings=[Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]) for file in files],
-        skipped=True,
-        weak=["the change edits the client or the checks"],
-    )
+    shared = evidence.shared()
+    answer = Answer(summary="The change edits files that the client or the checks use.", skipped=True)
+    answer.weak.append("the change edits the client or the checks")
+    for name in evidence.of_test():
+        how = "both versions use its new content" if name in shared else "the base ran with its own"
+        text = f"This file of the test is new or has changed, and {how}. Review it."
+        answer.findings.append(
+            Finding(text=text, level="warning", places=[Place(str(evidence.root / name), 1, 1)])
+        )
+    return answer

@@ -42,7 +42,9 @@ class Project:
         (self.root / "protocol.py").write_text(source)
 
     def gate(self, *flags, base="main"):
-        return self._call("gate", "--base", base, "--system=protocol.py", "--jobs=1", "--seed=1", *flags)
+        return self._call(
+            "gate", "--base", base, "--system=protocol.py", "--jobs=1", "--seed=1", "--min-runs=1", *flags
+        )
 
     def result(self, name):
         return (self.root / "store/gate/latest" / name).read_text()

@@ -10,6 +10,7 @@ import pytest
 
 from harness.gating import deployment, real_upgrades, simulated_upgrades
 from harness.gating.answers import Answer, Inquiry
+from harness.gating.attribution import Limits
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
 from tests.sample_size import sized
@@ -74,7 +75,7 @@ def ask(
 
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
-    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("CONTROLS", 3)):
+    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT", Limits(2, 3, 8))):
         monkeypatch.setattr(simulated_upgrades, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:

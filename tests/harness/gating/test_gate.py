@@ -14,14 +14,15 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from harness.campaigns.limits import Limits
+from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
-from harness.gating import acceptance, correctness
+from harness.gating import acceptance, correctness, performance
+from harness.gating.answers import Answer
 from harness.gating.change import Change
 from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
-from harness.gating.origin import is_more_frequent
 from harness.hunting import execute_short_runs
-from harness.planning import versions
+from harness.planning import requirements, versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from nodes.systems import SYSTEMS
@@ -239,16 +240,15 @@ def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
 def test_our_protocols_are_chosen_by_what_they_import(tmp_path, file, simulated, as_processes):
     for package in ("nodes", "fleet", "splitbrain_io", "splitbrain_loader"):
         shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
+    for name in git(ROOT, "ls-files").splitlines():
+        if requirements.is_list(ROOT / name):
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, tmp_path / name)
     with (tmp_path / file).open("a") as source:
         source.write("REMOVED = 1\n")
     found = list(affected(Change(ROOT, tmp_path), [RunSpec(system=name) for name in SYSTEMS]))
     assert {one.spec.system for one in found if one.edits} == simulated
     assert {one.spec.system for one in found if one.host_changed} == as_processes
-
-
-def test_a_failure_that_became_much_more_frequent_is_new():
-    assert is_more_frequent(20, 2, 40)
-    assert not is_more_frequent(4, 2, 40)
 
 
 @pytest.mark.nightly
@@ -272,3 +272,24 @@ def test_the_whole_gate(project, source, code, monkeypatch):
     end_hunts_after(monkeypatch, 150)
     called = project.gate("--minutes=10")
     assert called.code == code, called
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+@pytest.mark.parametrize(
+    ("flags", "code"), [(["--minutes=30"], 2), (["--minutes=2.9"], 0), (["--minutes=2.9", "--strict"], 2)]
+)
+def test_below_the_floor_only_a_shortened_gate_passes(project, monkeypatch, flags, code):
+    end_hunts_after(monkeypatch, 20)
+    project.edit(REFACTORED)
+    called = project.gate("--min-runs=1000", *flags)
+    assert called.code == code
+    assert re.search(r"required 1000 .* --minutes \d+", called.out)
+    assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == (code != 0)
+
+
+@pytest.mark.nightly
+def test_the_default_gate_takes_extra_time_to_reach_its_floor(project, monkeypatch):
+    monkeypatch.setattr(gate_command, "PROTOCOL_MINUTES", 0.1)
+    monkeypatch.setattr(performance, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    project.edit(REFACTORED)
+    assert project.gate("--min-runs=1500").code == 0

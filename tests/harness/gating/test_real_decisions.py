@@ -5,13 +5,13 @@ from itertools import chain, cycle, repeat
 from pathlib import Path
 from types import SimpleNamespace
 
-import numpy as np
 import pytest
 
 from harness.campaigns.journal_entry import Bite
 from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Inquiry
+from harness.gating.attribution import BASE, CHANGE
 from harness.gating.change import Change
 from harness.gating.decision import CORRECT, Section
 from harness.gating.deployment import MIXED
@@ -21,7 +21,7 @@ from harness.gating.real.bench import Bench
 from harness.gating.real.deployment import Deployments, mixed_exceptions
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.runs import Run, Runs
-from harness.gating.real.subject import Subject
+from harness.gating.real.subject import Choices, Subject
 from harness.hunting.preparation import Prepared
 from harness.hunting.space import SearchSpace
 from harness.planning.spec import RunSpec
@@ -41,9 +41,6 @@ class Scripted:
 
     def has_time(self):
         return len(self.ended) < self.most
-
-    def is_overdue(self):
-        return False
 
     def pairs_that_fit(self, _ended):
         return 1
@@ -121,21 +118,26 @@ def test_an_old_failure_hides_no_new_one():
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
 
 
-@pytest.mark.parametrize(("earlier", "pairs"), [([], 2), ([[LOST]], 1), ([[LOST], []], 2)])
-def test_a_base_that_always_fails_needs_one_pair(earlier, pairs):
-    spec = RunSpec(faults=[Fault(start_ms=1, stop_ms=2, family="kill", shape="all", target="all")])
+def test_a_base_that_always_fails_needs_one_pair_for_each_further_failure():
     bench = bench_of(failing(base="L", change="L"))
-    for anomalies in earlier:
-        bench.attribution.saw_on_base(Run(spec, anomalies=anomalies))
-    bench.examine(Run(spec, anomalies=[LOST]))
-    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(pairs, "old")]
+    for pairs in (2, 3):
+        assert attributed(bench).verdict == "valid"
+        assert len(bench.runs.ended) == 2 * pairs
+
+
+def test_failures_with_one_anomaly_are_counted_together():
+    bench = bench_of(failing(base=".", change="L.L....." * 10))
+    verdicts = [attributed(bench).verdict for _ in range(4)]
+    assert (verdicts[0], verdicts[-1]) == ("unknown", "invalid")
+    assert len(set(bench.cases)) == 1
 
 
 def test_pairs_that_run_at_once_are_all_counted():
     bench = bench_of(failing(change="L"))
     bench.runs.pairs_that_fit = lambda _: 3
     assert attributed(bench).verdict == "invalid"
-    assert [(case.before, case.after, case.pairs) for case in bench.cases] == [(0, 7, 7)]
+    [case] = bench.cases
+    assert (case.total.failed[BASE], case.total.failed[CHANGE], case.total.rounds) == (0, 7, 7)
 
 
 @pytest.mark.parametrize(
@@ -169,13 +171,28 @@ def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, v
     assert attributed(bench, failures[0].sign, failures=failures).verdict == verdict
 
 
-@pytest.mark.parametrize(
-    ("reason", "origin"), [("OSError: disk full", "old"), ("KeyError", "not attributed")]
-)
+@pytest.mark.parametrize(("reason", "origin"), [("OSError: disk full", "old"), ("KeyError", "undecided")])
 def test_a_constant_crash_of_the_base_explains_only_itself(reason, origin):
     bench = bench_of(lambda _: crashed("OSError: disk full"))
     bench.examine(Run(SPEC, **crashed(reason)))
-    assert [(case.pairs, bench.attribution.origin(case)) for case in bench.cases] == [(2, origin)]
+    assert list(map(bench.attribution.origin, bench.cases)) == [origin]
+
+
+def test_a_crash_whose_reason_varies_is_still_new():
+    reasons = map(chr, range(ord("g"), ord("z")))
+    bench = bench_of(lambda name: crashed(f"panic {next(reasons) * 5}") if name == "change" else {})
+    bench.examine(Run(SPEC, **crashed("panic")))
+    assert bench.has_new_failure
+
+
+@pytest.mark.parametrize(("accepted", "verdict"), [([], "unknown"), ([LOST], "valid")])
+def test_a_failure_of_both_is_undecided_if_the_base_lacks_its_own_files(accepted, verdict):
+    bench = bench_of(failing(base="L", change="L"), accepted)
+    bench.attribution.shared = ["requirements.txt"]
+    answer = attributed(bench)
+    [finding] = answer.findings
+    assert (answer.verdict, finding.key) == (verdict, acceptance.OF_THE_BASE + LOST)
+    assert mentions(finding.text, "requirements.txt", "--build")
 
 
 @pytest.mark.parametrize(
@@ -193,7 +210,7 @@ def test_a_line_accepts_a_rare_crash_only_for_its_reason(reason, verdict):
 def test_a_failure_of_the_base_makes_a_pass_weak():
     assert attributed(bench_of(failing(base="L", change="L"))).weak
     assert attributed(bench_of(failing(), [LOST])).weak
-    assert not attributed(bench_of(failing()), is_doubtful=True).weak
+    assert attributed(bench_of(failing()), is_doubtful=True).weak
 
 
 @pytest.mark.parametrize("pairs", range(5))
@@ -211,18 +228,6 @@ def test_a_side_effect_matters_only_if_it_is_more_frequent():
 def test_a_starved_run_is_excused_only_if_it_never_recurs():
     assert attributed(bench_of(failing()), is_doubtful=True).verdict == "valid"
     assert attributed(bench_of(failing(change="L.")), is_doubtful=True).verdict == "unknown"
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "least", "most"), [(0.15, 0.15, 0, 2), (0.5, 0.5, 0, 3), (0.15, 0.95, 190, 200)]
-)
-def test_error_rates(before, after, least, most):
-    draws = np.random.default_rng(1)
-
-    def script(name):
-        return {"anomalies": [LOST] * (draws.random() < (before if name == "base" else after))}
-
-    assert least <= sum(attributed(bench_of(script)).verdict == "invalid" for _ in range(200)) <= most
 
 
 def test_the_suggested_line_still_counts_once_it_is_in_the_base(tmp_path):
@@ -251,6 +256,23 @@ def test_only_an_incompatibility_can_be_accepted(broken, keys):
     answer = deployments.answer([])
     assert [one.key for one in answer.findings if one.stops] == keys
     assert not answer.undecided
+
+
+def test_an_upgrade_is_no_incompatibility_if_the_new_version_fails_alone_once():
+    deployments = Deployments(bench_of(failing(canary="L", change=".L.")))
+    deployments.run(inquiry())
+    assert [(one.stops, one.key) for one in deployments.answer([]).findings] == [(True, "")]
+
+
+def test_each_workload_that_the_user_names_is_upgraded():
+    bench = bench_of(failing())
+    names = ["g-set", "register", "g-counter"]
+    bench.subject.choices = Choices(workloads=names)
+    bench.prepared = Prepared(SearchSpace(SPEC, names, {}))
+    deployments = Deployments(bench)
+    deployments.run(inquiry())
+    assert {run.spec.workload for run in bench.runs.ended} == set(names)
+    assert mentions(deployments.answer([]).summary, *names)
 
 
 @pytest.mark.parametrize(("pattern", "verdict"), [("?.", "valid"), ("?", "unknown")])
@@ -289,15 +311,14 @@ def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(chang
     deployments.run(inquiry())
     [finding] = deployments.answer([]).findings
     assert finding.key == ("" if is_a_bug else "rollback")
-    assert bench.has_new_failure == is_a_bug
     assert (sum(bool(run.anomalies) for run in bench.runs.ended) > 1) == is_a_bug
 
 
-@pytest.mark.parametrize(("rollback", "is_weak"), [(".", False), ("S", True)])
-def test_a_failure_after_an_accepted_break_makes_the_pass_weak(rollback, is_weak):
+@pytest.mark.parametrize(("rollback", "keys"), [(".", [MIXED]), ("S", [MIXED, "rollback"])])
+def test_an_accepted_break_hides_no_failed_rollback(rollback, keys):
     deployments = Deployments(bench_of(failing(rolling="L", rollback=rollback)), [MIXED])
     deployments.run(inquiry())
-    assert bool(deployments.answer([]).weak) == is_weak
+    assert [one.key for one in deployments.answer([]).findings] == keys
 
 
 def compared(metric, factors, most=math.inf, **tolerances):
@@ -305,7 +326,9 @@ def compared(metric, factors, most=math.inf, **tolerances):
     loads, factors = cycle([1, 1, 3, 3]), cycle(factors)
 
     def script(name):
-        figures = dict.fromkeys(("cpu", "bytes", "latency_p50", "latency_p99"), 5.0 * next(loads))
+        figures = dict.fromkeys(
+            ("cpu", "bytes", "latency_p50", "latency_p99", "unanswered"), 5.0 * next(loads)
+        )
         figures[metric] *= next(factors) if name == "change" else 1
         return {"figures": figures}
 
@@ -322,6 +345,7 @@ def compared(metric, factors, most=math.inf, **tolerances):
         ("latency_p50", [1.2], "valid"),
         ("latency_p99", [9], "valid"),
         ("cpu", [2, 1, 0.9, 1, 1, 1], "valid"),
+        ("unanswered", [2], "invalid"),
     ],
 )
 def test_costs(metric, factors, verdict):

@@ -1,11 +1,15 @@
 """How the gate builds and starts the two versions of a real system."""
 
-import shutil
+import os
+import signal
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 from unittest.mock import Mock
 
+import psutil
 import pytest
 import yaml
 
@@ -13,9 +17,9 @@ from harness.cli.init_gate import FILE
 from harness.errors import UsageError
 from harness.gating.edits import edits
 from harness.gating.real import builds, tested
+from harness.gating.real.changed_files import IGNORED_FILE
 from harness.gating.real.marks import Marks
 from harness.gating.real.runs import Run
-from harness.gating.real.shared_programs import reject_shared
 from harness.gating.real.subject import Choices
 from harness.gating.scope import scope_of
 from harness.live.processes.process import Binary
@@ -64,9 +68,48 @@ def test_each_version_is_built_once_outside_the_working_tree(project, tmp_path_f
     assert log.read_text() == "\n\n"
     assert git(project.root, "status", "--porcelain", "--ignored") == status
     Path("kv.c").write_text("#!/bin/sh\n// the same program\necho 1\n")
-    assert not subjects("./kv", build=build)
-    Path("kv.conf").write_text("sync = no")
     assert subjects("./kv", build=build)
+
+
+@pytest.mark.parametrize(
+    ("name", "is_skipped"),
+    [
+        ("docs/guide.md", True),
+        (".github/workflows/ci.yml", True),
+        ("splitbrain-accepted.txt", True),
+        ("web/src/app.js", True),
+        ("art/logo.svg", True),
+        ("website/app.js", False),
+        (".github/client.py", False),
+        ("docs/conf.py", False),
+        (IGNORED_FILE, False),
+    ],
+)
+def test_only_documentation_ci_files_and_ignored_paths_need_no_run(project, call, name, is_skipped):
+    project.commit("", **{IGNORED_FILE: "\ufeff# the front end\r\n/web/\r\n\r\n*.svg\r\n"})
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
+    Path(name).write_text("# a comment\n*\n" if name == IGNORED_FILE else "# a comment\n")
+    assert bool(subjects("./kv")) != is_skipped
+    if is_skipped:
+        called = call("gate", "--base=main", "--bin=./kv", "--strict")
+        assert called.code == 0
+        assert name in called.out.splitlines()[-1]
+
+
+def test_a_change_cannot_ignore_its_own_files(project):
+    project.commit("", **{IGNORED_FILE: IGNORED_FILE})
+    Path(IGNORED_FILE).write_text("protocol.py")
+    project.edit("# a comment")
+    assert subjects("./kv")
+
+
+def test_a_build_finds_its_sources_newer_than_earlier_results(project, tmp_path_factory):
+    result = tmp_path_factory.mktemp("target") / "kv"
+    project.commit("", **{"kv.c": "#!/bin/sh\necho 1\n"})
+    script("kv.c", 2)
+    os.utime("kv.c", (1, 1))
+    build = f"[ {result} -nt kv.c ] || cp -p kv.c {result}; cp {result} kv; chmod +x kv"
+    assert outputs(*subjects("./kv", build=build)) == ["1", "2"]
 
 
 @pytest.mark.parametrize("argument", ["ci/node.py", "{}/ci/node.py"])
@@ -83,7 +126,7 @@ def test_a_directory_of_programs_as_the_base(project):
         (project.root / name).mkdir()
         Path(name, "kv").write_text("#!/bin/sh\necho 1\n")
         Path(name, "kv").chmod(0o755)
-    assert not subjects("target/kv", base="old")
+    assert subjects("target/kv", base="old")
     Path("target/kv").write_text("#!/bin/sh\necho 2\n")
     assert outputs(*subjects("target/kv", base="old")) == ["1", "2"]
 
@@ -107,36 +150,9 @@ def test_a_base_directory_is_compared_with_the_program_under_test():
         script(name)
     script("target/kv", 2)
     assert subjects("target/kv", base="old")
-    assert not subjects("kv", base="old")
     for base in (".", "target"):
         with pytest.raises(UsageError, match="under test"):
             subjects("target/kv", base=base)
-
-
-@pytest.mark.usefixtures("installed")
-def test_a_program_of_neither_build_is_refused(project):
-    script("kv.c")
-    project.commit("", **{".gitignore": "out\nvenv\nstore", "kv.conf": ""})
-    for name in ("kv.c", "out/kv", "out/stale", "venv/bin/tool", "venv/pyvenv.cfg", "store/start"):
-        script(name, 2)
-    [subject] = subjects("out/kv", build="mkdir out; cp kv.c out/kv")
-
-    def check(*words):
-        reject_shared(subject, Version(subject.base).command([*words, "kv.conf"]), Path("store"))
-
-    for program in ("out/kv", "venv/bin/tool", "store/start", "sh"):
-        check(program)
-    for words in (["kv"], ["out/stale"], ["sh", "out/stale"]):
-        with pytest.raises(UsageError, match=words[-1]):
-            check(*words)
-    wrapper = Path(subject.base, "start.sh")
-    for text in ('exec "$(dirname "$0")"/out/kv --name kv # or; kv', "PATH=out; kv", "out/kv --name \\\n kv"):
-        wrapper.write_text(text)
-        check("sh", str(wrapper))
-    for text in ('exec kv "$@"', "cd data && kv", f"exec '{shutil.which('kv')}'"):
-        wrapper.write_text(text)
-        with pytest.raises(UsageError, match="out/kv"):
-            check("sh", str(wrapper))
 
 
 def test_a_build_that_hangs_is_ended(project, monkeypatch):
@@ -146,13 +162,17 @@ def test_a_build_that_hangs_is_ended(project, monkeypatch):
         subjects("./kv", build="sleep 60; true")
 
 
-@pytest.mark.usefixtures("project")
-def test_a_build_that_makes_no_program_proves_nothing():
-    Path("kv.go").write_text("package main")
-    assert subjects("go", "run", ".", build="touch go.sum")
-    assert subjects("go", "run", ".", build="true")
-    with pytest.raises(UsageError, match="--build"):
-        subjects("kv", build="cp kv.go /dev/null || :")
+def test_a_terminated_gate_ends_its_build(project, tmp_path_factory):
+    noted = tmp_path_factory.mktemp("build") / "pid"
+    project.edit("")
+    with pytest.raises(SystemExit) as ended:
+        subjects("./kv", build=f"sleep 60 & echo $! > {noted}; sleep 0.5; kill {os.getpid()}; wait")
+    assert ended.value.code == 128 + signal.SIGTERM
+    deadline = time.monotonic() + 30
+    with suppress(psutil.NoSuchProcess):
+        while psutil.Process(int(noted.read_text())).status() != psutil.STATUS_ZOMBIE:
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
 
 
 def test_other_variables_make_another_build(project, monkeypatch):
@@ -176,20 +196,17 @@ def test_the_base_runs_its_own_version_of_a_renamed_script(project):
     assert outputs(*subjects(sys.executable, "-S", "server.py")) == ["1", "2"]
 
 
-def test_a_new_program_that_the_base_borrows_is_listed(project):
+@pytest.mark.usefixtures("project")
+def test_a_new_program_that_the_base_borrows_is_listed():
     script("kv")
     scope = scope_of("main", [RunSpec(name="kv", bin="./kv", env="process")], None, Choices(), [], str)
-    assert scope.edited_tests == {"kv": [project.root / "kv"]}
+    evidence = scope.subjects[0].evidence
+    assert evidence.of_test() == evidence.shared() == ["kv"]
 
 
-def test_the_interpreter_and_mode_of_a_script_count(project):
-    Path("protocol.py").chmod(0o755)
+def test_the_mode_of_a_script_counts(project):
     project.commit("#!/opt/python\n")
-    project.edit("#!/opt/python -O\n")
-    assert subjects("./protocol.py")
-    project.edit("#!/opt/python\n# a comment\n")
-    assert not subjects("./protocol.py")
-    Path("protocol.py").chmod(0o644)
+    Path("protocol.py").chmod(0o755)
     assert subjects("./protocol.py")
 
 

@@ -1,0 +1,61 @@
+"""Lists the files in which two versions of a real system differ, and those of them that need no run."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from fnmatch import fnmatchcase
+from functools import cache
+from pathlib import Path, PurePosixPath
+
+from harness.gating import acceptance
+from harness.gating.change import PROSE, Change
+from harness.gating.real.builds import digest, files_below
+from harness.planning import compose_upgrades, versions
+
+IGNORED_FILE = "splitbrain-ignored.txt"
+"""lists the paths that cannot affect a system; only the base's counts, so that a change cannot exempt itself"""
+NEVER_RUN = (
+    *(f"*{suffix}" for suffix in PROSE),
+    *(".github/*.yml", ".github/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
+)
+
+
+class ChangedFiles:
+    """The files of the base and of the working tree by their names, without the gate's own ``outputs``."""
+
+    def __init__(self, change: Change, outputs: Collection[Path]) -> None:
+        self.old = files_below(change.tree)
+        self.new = _working_files(change.root, [*outputs, versions.cache_directory()])
+        # A sparse checkout lacks these only on the disk.
+        absent = versions.absent_files(change.root)
+        self.new |= {name: file for name, file in self.old.items() if change.root / name in absent}
+        lines = acceptance.lines(change.before(change.root / IGNORED_FILE))
+        paths = (line.removeprefix("./").strip("/") for line in lines if not line.startswith("#"))
+        self._ignored = list(filter(None, paths))
+        differing = list(filter(self._differs, sorted(self.old.keys() | self.new.keys())))
+        self.skipped = list(filter(self.needs_no_run, differing))
+        self.changed = [name for name in differing if not self.needs_no_run(name)]
+
+    def needs_no_run(self, name: str) -> bool:
+        paths = [name, *map(str, PurePosixPath(name).parents[:-1])]
+        is_ignored = any(fnmatchcase(path, pattern) for path in paths for pattern in self._ignored)
+        return is_ignored or any(fnmatchcase(name, pattern) for pattern in NEVER_RUN)
+
+    def _differs(self, name: str) -> bool:
+        return (
+            name not in self.old or name not in self.new or digest(self.old[name]) != digest(self.new[name])
+        )
+
+
+def _working_files(root: Path, outputs: Collection[Path]) -> dict[str, Path]:
+    """Return the files that git tracks, and those that it would add unless tests have generated them."""
+    is_generated = cache(lambda directory: compose_upgrades.is_generated_directory(root / directory))
+    tracked = versions.git(root, "ls-files", "-z", "--recurse-submodules").split("\0")
+    added = [
+        name
+        for name in versions.git(root, "ls-files", "-z", "--others", "--exclude-standard").split("\0")
+        if not any(map((root / name).is_relative_to, outputs))
+        if not any(map(is_generated, reversed(Path(name).parents[:-1])))
+    ]
+    paths = {name: root / name for name in (*tracked, *added) if not name.endswith(".pyc")}
+    return {name: path for name, path in paths.items() if path.is_symlink() or path.is_file()}
