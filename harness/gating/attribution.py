@@ -28,8 +28,10 @@ SURE = 0.005
 """the level of Fisher's test, which five failures against none reach"""
 LEANING = 0.11
 """At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
-ROUNDS_IF_STARVED = 10
+ROUNDS_TO_CLEAR = 10
 """a failure that recurs in 30 % of its repetitions stays away from this many in 3 % of the cases"""
+OLD_FAILURES = "the base's own failures can hide a new one"
+"""why a pass is weak"""
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]
 
@@ -46,7 +48,7 @@ class Outcome:
     """why it has no verdict; empty if it has one"""
     why: str = ""
     side_effects: Sequence[str] = ()
-    """the anomalies that probably follow from a worse one, and so matter only if they become more frequent"""
+    """the anomalies that probably follow from a worse one, and so matter only if they recur"""
     is_doubtful: bool = False
     """whether a lack of CPU may explain all anomalies"""
     failures: Sequence[Identity] = ()
@@ -177,9 +179,10 @@ class Experiment(ABC):
         """
         failures = [run.failure(sign) for sign in run.anomalies]
         main = [self._case(one, run, arms) for one in failures if one.sign not in run.side_effects]
-        # The reason of a crash may vary from run to run, so each anomaly is also counted without it.
-        others = [Identity(one.sign) for one in failures if one.crash or one.sign in run.side_effects]
-        cases = main + [self._case(one, run, arms) for one in others]
+        side_effects = [self._case(Identity(sign), run, arms) for sign in run.side_effects]
+        # The reason of a crash may vary from run to run, so its anomaly is also counted without it.
+        crashes = [self._case(Identity(case.failure.sign), run, arms) for case in main if case.failure.crash]
+        cases = list(dict.fromkeys([*main, *side_effects, *crashes]))
         self._see_base([same])
         repeated = [case for case in cases if BASE not in case.see(same)]
         for case in repeated:
@@ -187,6 +190,8 @@ class Experiment(ABC):
         done = 0
         while not any(case.is_new for case in cases):
             wanted = max((self._rounds_for(case, is_main=case in main) for case in repeated), default=0)
+            if self._unexplained(main, side_effects):
+                wanted = max(wanted, ROUNDS_TO_CLEAR)
             rounds = self.repeat(run, arms, done) if done < wanted else []
             if not rounds:
                 break
@@ -199,7 +204,13 @@ class Experiment(ABC):
             case.is_new |= not self.base_has(case)
         if new := [case for case in cases if case.is_new]:
             return new[:1]
-        return main + [case for case in cases if case not in main and case.looks_new]
+        recurring = [case for case in self._unexplained(main, side_effects) if case.total.failed]
+        return [case for case in cases if case in main or case in recurring or case.looks_new]
+
+    def _unexplained(self, main: Sequence[Case], side_effects: Sequence[Case]) -> list[Case]:
+        """Return the side effects that the base lacks, although it has the failures that would explain them."""
+        is_old = all(self.base_has(case) and case.schedules for case in main)
+        return [case for case in side_effects if is_old and not self.base_has(case)]
 
     def _case(self, failure: Identity, run: Outcome, arms: Sequence[str]) -> Case:
         case = self._cases.setdefault((failure.name, arms), Case(failure, arms))
@@ -222,7 +233,7 @@ class Experiment(ABC):
         if self.base_has(case) or self.is_accepted(case):
             latest = case.schedules[-1].failed
             return self.limits.if_unknown if latest[case.arms[-1]] > latest[BASE] else self.limits.if_known
-        return ROUNDS_IF_STARVED if case.is_starved else self.limits.if_unknown
+        return ROUNDS_TO_CLEAR if case.is_starved else self.limits.if_unknown
 
     def origin(self, case: Case) -> Origin:
         """Return a case's origin by all runs so far."""
@@ -236,5 +247,5 @@ class Experiment(ABC):
         if self.base_has(case):
             return "old"
         has_recurred = bool(case.total.failed)
-        is_cleared = case.is_starved and not has_recurred and case.total.rounds >= ROUNDS_IF_STARVED
+        is_cleared = case.is_starved and not has_recurred and case.total.rounds >= ROUNDS_TO_CLEAR
         return "starved" if is_cleared else "undecided"

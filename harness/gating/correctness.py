@@ -18,6 +18,7 @@ from harness.campaigns.limits import Limits
 from harness.errors import HarnessError, UsageError
 from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.attribution import OLD_FAILURES
 from harness.gating.edits import Edit
 from harness.gating.floor import ExtraTime, Floor
 from harness.gating.origin import Origins
@@ -115,8 +116,8 @@ class ChangeHunter:
             else:
                 self.old.setdefault(result.sign, result)
         self.hunted_s = time.monotonic() - self._began
-        is_below_floor = self.floor.is_required and self.valid < self.floor.runs
-        self._extra_time.adjust(self.floor.extra_s if is_below_floor else 0.0, BATCH_S)
+        needed = self.floor.runs if self.floor.is_required else min(self.floor.runs, RUNS_MIN)
+        self._extra_time.adjust(self.floor.extra_s if self.valid < needed else 0.0, BATCH_S)
         return bool(self.aborted or self.new)
 
 
@@ -172,6 +173,8 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
     for sign, entry in hunter.old.items():
         directory = hunter.runner.folder / entry.folder
         text = f"The base has this failure too, so it does not stop the change: {sign}."
+        if sign in hunter.origins.undecided:
+            text = f"The base has this failure too, but perhaps less often: {sign}."
         findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
     remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
     page = campaign_report(hunter.runner.folder)
@@ -190,6 +193,8 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
 
 
 def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
+    if hunter.old:
+        yield OLD_FAILURES
     differing = hunter.scheduler.differing
     if hunter.origins.base_is_complete and not differing:
         yield "no run reached a difference from the base, which is expected only of a refactoring"
@@ -242,9 +247,8 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
     if hunter.origins.has_new:
         return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
     if valid < RUNS_MIN:
-        return (
-            f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; allow more --minutes"
-        )
+        advice = hunter.floor.advice(valid / RUNS_MIN, hunter.hunted_s)
+        return f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; {advice}"
     if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
         return "more runs were unknown than valid"
     return ""

@@ -19,7 +19,7 @@ from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating import real_upgrades
 from harness.gating.answers import Answer, Finding, Inquiry, headline
-from harness.gating.attribution import CHANGE, Case, Origin
+from harness.gating.attribution import CHANGE, OLD_FAILURES, Case, Origin
 from harness.gating.definitions import place_of
 from harness.gating.formats import Difference, by_tag, differences
 from harness.gating.real_upgrades import BEHAVIOR, Upgrade
@@ -62,7 +62,8 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     if real is not None:
         findings += [_real_finding(*one, host_changed=host_changed) for one in real.failures.items()]
     is_upgraded = real is not None and not real.run.unknown
-    if "undecided" in simulation.failures or (real and host_changed and "undecided" in real.failures):
+    origins = {*simulation.failures, *(real.failures if real else ())}
+    if "undecided" in origins:
         undecided = "a failed upgrade could not be attributed to either version"
     if host_changed and breaks.any:
         undecided = (
@@ -75,7 +76,9 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         runs = count(simulation.runs, "simulated run")
         undecided = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
     summary = _summary(new, simulation, is_upgraded if can_be_real else None)
-    return Answer(summary=summary, findings=findings, undecided=undecided)
+    return Answer(
+        summary=summary, findings=findings, undecided=undecided, weak=[OLD_FAILURES] * ("old" in origins)
+    )
 
 
 def _runs(

@@ -32,10 +32,14 @@ class Floor:
     def extra_s(self) -> float:
         return max(EXTRA_SHARE * self.budget_s, EXTRA_MIN_S)
 
-    def missed(self, answer: Answer, what: str, share: float, hunted_s: float) -> None:
-        """Note that a hunt did only this ``share`` of the work. ``what`` says what it lacks."""
+    def advice(self, share: float, hunted_s: float) -> str:
+        """Say how long a gate needs whose hunt has done only this ``share`` of its work."""
         needed_s = max(hunted_s / share / HUNT_SHARE_MIN if share else 0.0, 1.5 * self.budget_s)
-        text = f"{what}; that needs about --minutes {math.ceil(needed_s / 60)}"
+        return f"allow more --minutes, about {math.ceil(needed_s / 60)}"
+
+    def missed(self, answer: Answer, what: str, share: float, hunted_s: float) -> None:
+        """Note that a hunt stayed below the floor. ``what`` says what it lacks."""
+        text = f"{what}; {self.advice(share, hunted_s)}"
         if self.is_required:
             answer.undecided = answer.undecided or text
         else:

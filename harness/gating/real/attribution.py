@@ -6,7 +6,18 @@ from collections.abc import Callable, Collection, Sequence
 
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline
-from harness.gating.attribution import BASE, CHANGE, MIXED, Case, Experiment, Limits, Origin, Outcome, Round
+from harness.gating.attribution import (
+    BASE,
+    CHANGE,
+    MIXED,
+    OLD_FAILURES,
+    Case,
+    Experiment,
+    Limits,
+    Origin,
+    Outcome,
+    Round,
+)
 from harness.gating.real.changed_files import IGNORED_FILE
 from harness.gating.real.runs import Runs
 from harness.gating.real.subject import Subject
@@ -77,7 +88,7 @@ class Attribution(Experiment):
         cases = dict.fromkeys(cases)
         answer.findings += map(self._finding, cases)
         if any(self.origin(case) == "old" or self.is_accepted(case) for case in cases):
-            answer.weak.append("the base's own failures can hide a new one")
+            answer.weak.append(OLD_FAILURES)
         if any(self.origin(case) == "starved" for case in cases):
             answer.weak.append("a run that lacked CPU time failed")
         if still_open := list(dict.fromkeys(case.failure.sign for case in cases if self.is_open(case))):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from harness.gating.attribution import Case
@@ -56,11 +56,13 @@ class Bench:
         if self.attribution.shared or not all(base.has(change.failure(sign)) for sign in change.anomalies):
             self.examine(change)
 
-    def observe(self, runs: Iterable[Run]) -> None:
+    def observe(self, runs: Sequence[Run]) -> None:
         """Note what these runs have used. Raises UsageError if a version did not run its own code."""
         if evidence := self.subject.evidence:
             evidence.add(runs)
             evidence.check_copies()
+            if any(run.is_valid and run.spec.upgrade_from is None for run in runs):
+                evidence.check_use()
             self.attribution.shared = [*self.subject.shared, *evidence.shared()]
 
     def examine(self, run: Run) -> None:

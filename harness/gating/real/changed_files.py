@@ -16,7 +16,7 @@ IGNORED_FILE = "splitbrain-ignored.txt"
 """lists the paths that cannot affect a system; only the base's counts, so that a change cannot exempt itself"""
 NEVER_RUN = (
     *(f"*{suffix}" for suffix in PROSE),
-    *(".github/*.yml", ".github/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
+    *(".github/workflows/*.yml", ".github/workflows/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
 )
 
 
@@ -25,7 +25,8 @@ class ChangedFiles:
 
     def __init__(self, change: Change, outputs: Collection[Path]) -> None:
         self.old = files_below(change.tree)
-        self.new = _working_files(change.root, [*outputs, versions.cache_directory()])
+        self.outputs = [*outputs, versions.cache_directory()]
+        self.new = _working_files(change.root, self.outputs)
         # A sparse checkout lacks these only on the disk.
         absent = versions.absent_files(change.root)
         self.new |= {name: file for name, file in self.old.items() if change.root / name in absent}

@@ -83,7 +83,7 @@ class RealHunt:
         is_below_floor = floor.is_required and (self._untried() or self._valid < floor.runs)
         if self._valid and self._checked >= RUNS_MIN and not is_below_floor:
             return 0.0
-        own_s = max(0.0, self.scheduler.within_s() - self._extra_time.granted_s)
+        own_s = self.scheduler.within_s() - self._extra_time.granted_s
         return max(0.0, self._bench.runs.until - time.monotonic() - own_s - floor.extra_s / 4)
 
     @property
@@ -167,7 +167,10 @@ class RealHunt:
         if 2 * len(unknown) > len(self.runs):
             yield f"most runs had no verdict, such as: {unknown[0]}"
         if self._checked < RUNS_MIN:
-            yield f"allow more --minutes: {count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+            advice = self._bench.subject.floor.advice(
+                self._checked / RUNS_MIN, time.monotonic() - self._began
+            )
+            yield f"{count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}; {advice}"
         if not self._valid:
             yield "no run of the hunt was valid"
 

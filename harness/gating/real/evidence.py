@@ -25,6 +25,8 @@ from nemeses.phrases import listing
 from nemeses.types.upgrade import NEW, OLD
 
 UNIT_TEST = re.compile(r"(^|/)(tests?/|__tests__/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.\w+$")
+BOOKKEEPING = (".gitignore", IGNORED_FILE)
+"""files that, like unit tests, nothing is expected to read"""
 DISTINCTIVE_BYTES = 200
 """an unchanged file that is shorter, such as an ``__init__.py``, may equal another project's by chance"""
 WORDS = {OLD: "the base", NEW: "the change"}
@@ -40,6 +42,12 @@ class Evidence:
     command: str | None
     borrowed: Collection[str] = ()
     """the new files that the base has from the working tree"""
+    tests: Collection[str] = ()
+    """the client file and the files of the checks"""
+    has_containers: bool = False
+    """whether nodes run in containers that are built from the repository, or that mount a part of it"""
+    is_traced: bool = False
+    """whether any node's modules and data files were observed, and not only its programs"""
     by_nodes: dict[str, set[Path]] = field(default_factory=lambda: {OLD: set(), NEW: set()})
     by_client: set[Path] = field(default_factory=set)
     """what the working tree's client and checks have imported or opened"""
@@ -52,6 +60,7 @@ class Evidence:
             (self.by_own_client if is_own else self.by_client).update(run.client_files)
             for used in (one for entries in read_used(run.directory).values() for one in entries):
                 self.by_nodes[used.version or NEW].update(map(Path, used.files))
+                self.is_traced |= used.is_traced
 
     def names(self, paths: Iterable[Path]) -> list[str]:
         """Return the names of those of these paths that are source files in the working tree."""
@@ -71,7 +80,8 @@ class Evidence:
     def of_test(self) -> list[str]:
         """Return the changed files of the client and the checks, except for the project's code that nodes run too."""
         names = self.changed_among(self.by_client)
-        return sorted({*self.borrowed, *self._not_in(self.by_nodes[NEW], names)})
+        named = set(self.tests).intersection(self.files.changed)
+        return sorted({*self.borrowed, *named, *self._not_in(self.by_nodes[NEW], names)})
 
     def unread(self) -> list[str]:
         """Return the changed files, apart from unit tests, that no build, node or client has read."""
@@ -80,7 +90,8 @@ class Evidence:
 
     def _not_run(self) -> list[str]:
         used = self.by_client.union(self.by_own_client, *self.by_nodes.values())
-        return self._not_in(used, [name for name in self.files.changed if not UNIT_TEST.search(name)])
+        names = (name for name in self.files.changed if Path(name).name not in BOOKKEEPING)
+        return self._not_in(used, [name for name in names if not UNIT_TEST.search(name)])
 
     def _not_in(self, used: set[Path], names: Iterable[str]) -> list[str]:
         trees = [self.root, *(build.directory for build in self._all_builds())]
@@ -93,9 +104,12 @@ class Evidence:
             yield
         except UsageError as e:
             flags = ("-z", "--others", "--ignored", "--exclude-standard", "--directory")
-            names = filter(None, git(self.root, "ls-files", *flags).split("\0"))
+            listed = filter(None, git(self.root, "ls-files", *flags).split("\0"))
+            names = (
+                name for name in listed if not any(map((self.root / name).is_relative_to, self.files.outputs))
+            )
             ignored = [name for name in names if not is_generated_directory(self.root / name)]
-            if not ignored:
+            if not (ignored and self.builds[NEW]):
                 raise
             lacking = (
                 f"the versions' copies lack what git ignores ({listing(ignored, 3)}), unless --build makes it"
@@ -123,7 +137,9 @@ class Evidence:
         own = self.builds[version][0]
         if self._is_in_a_build(path):
             return "which belongs to the other version"
-        if path.is_relative_to(self.root) and not self._is_installed(path):
+        if any(map(path.is_relative_to, self.files.outputs)):
+            return ""
+        if path.is_relative_to(self.root) and not _is_installed(path, self.root):
             name = path.relative_to(self.root).as_posix()
             if name in self.files.new or (own.directory / name).exists():
                 is_same = _content(path) == _content(own.directory / name)
@@ -133,11 +149,9 @@ class Evidence:
             return "which git ignores; expected --build to make or copy it" if is_program(path) else ""
         if self._was_written_by_both_builds(path):
             return "which --build wrote for both versions; expected it to write into its own directory"
-        if path.name in own_names:
-            return ""
-        for name in own.products:
-            if Path(name).name == path.name and is_program(own.directory / name):
-                return f"but --build makes {name}; expected the node to run that"
+        # A script that the build makes may start a third-party program of the same name.
+        for name in () if path.name in own_names else self._programs[version].get(path.name, ()):
+            return f"but --build makes {name}; expected the node to run that"
         for name in self._namesakes.get(path.name, ()):
             if self._is_copy(path, name) and not self.files.needs_no_run(name):
                 return f"an outside copy of {name}; expected the node to run the repository's"
@@ -145,28 +159,39 @@ class Evidence:
 
     def check_use(self) -> None:
         """Raise UsageError if nodes that worked did so without what their version contains or builds."""
-        used = self.by_client | self.by_nodes[NEW]
-        only_built = sorted(set(self._not_run()).difference(self.unread()))
+        unread = self.unread()
+        is_used = self.has_containers or any(map(self._is_in_a_build, self.by_nodes[NEW]))
+        if unread and not (is_used or self.changed_among(self.by_client)):
+            raise UsageError(
+                f"gate: no node used a file of {self.root}, and nothing read the changed {unread[0]}; "
+                f"expected the nodes to run its code, or {IGNORED_FILE} to list that path"
+            )
+        only_built = sorted(set(self._not_run()).difference(unread))
         products = (build.directory / name for build in self.builds[NEW] for name in build.products)
-        if only_built and self.command != NO_BUILD and used.isdisjoint(products):
+        is_observed = self.builds[NEW] and not self.has_containers and self.command != NO_BUILD
+        if is_observed and only_built and (self.by_client | self.by_nodes[NEW]).isdisjoint(products):
             raise UsageError(
                 f"gate: --build read the changed {only_built[0]}, but no node used a file that it made in "
                 f"{self.builds[NEW][0].directory}; expected it to write the nodes' programs there"
             )
-        is_unused = not any(self._is_in_a_build(path) for path in self.by_nodes[NEW])
-        if is_unused and self.unread() and not self.changed_among(self.by_client):
-            raise UsageError(
-                f"gate: no node used a file of {self.root}, and nothing read the changed {self.unread()[0]}; "
-                f"expected the command to name one, or {IGNORED_FILE} to list that path"
+
+    @cached_property
+    def _programs(self) -> dict[str, dict[str, list[str]]]:
+        """The programs that each version's build makes, apart from the packages that it installs."""
+        found = {}
+        for version, copies in self.builds.items():
+            made = ((name, build.directory) for build in copies[:1] for name in build.products)
+            found[version] = _by_last_part(
+                name
+                for name, tree in made
+                if is_program(tree / name) and _resolved(tree / name).is_relative_to(tree)
+                if not (_is_installed(tree / name, tree) or self.files.needs_no_run(name))
             )
+        return found
 
     @cached_property
     def _namesakes(self) -> dict[str, list[str]]:
-        """The source files of both versions, by the last part of their names."""
-        found: dict[str, list[str]] = {}
-        for name in self.files.old | self.files.new:
-            found.setdefault(Path(name).name, []).append(name)
-        return found
+        return _by_last_part(self.files.old | self.files.new)
 
     def _all_builds(self) -> list[Build]:
         return [*self.builds[OLD], *self.builds[NEW]]
@@ -174,14 +199,6 @@ class Evidence:
     def _is_in_a_build(self, path: Path, version: str = "") -> bool:
         builds = self.builds[version] if version else self._all_builds()
         return any(path.is_relative_to(build.directory) for build in builds)
-
-    def _is_installed(self, path: Path) -> bool:
-        """Return whether a file of the working tree is in a directory of installed packages."""
-        directories = (self.root / parent for parent in path.relative_to(self.root).parents[:-1])
-        return any(
-            one == Path(sys.prefix) or one.name == "node_modules" or is_generated_directory(one)
-            for one in directories
-        )
 
     def _was_written_by_both_builds(self, path: Path) -> bool:
         """Return whether both versions use a file that a later build has replaced, as ``go install`` does."""
@@ -204,6 +221,22 @@ class Evidence:
             if common >= least and 2 * common > max(_size(lines), _size(own)):
                 return True
         return False
+
+
+def _by_last_part(names: Iterable[str]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for name in names:
+        found.setdefault(Path(name).name, []).append(name)
+    return found
+
+
+def _is_installed(path: Path, tree: Path) -> bool:
+    """Return whether a file of a tree is in a directory of installed packages."""
+    directories = (tree / parent for parent in path.relative_to(tree).parents[:-1])
+    return any(
+        one == Path(sys.prefix) or one.name == "node_modules" or (one / "pyvenv.cfg").exists()
+        for one in directories
+    )
 
 
 def _resolved(path: Path) -> Path:

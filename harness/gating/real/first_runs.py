@@ -44,8 +44,6 @@ class FirstRuns:
         if evidence is not None:
             base, change = self._with_own_files(evidence, base, change)
         bench.observe([base, change])
-        if evidence is not None and change.is_valid and space.base.env != "docker":
-            evidence.check_use()
         if base.entry is None and change.entry is None:
             raise UsageError(one_line(f"gate: the base does not run: {base.why}"))
         if not self._works(base):

@@ -22,6 +22,8 @@ from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import declared_image, node_programs, sources
 from harness.storage.provenance import own_files, program_files
+from harness.systems.compose import inputs
+from harness.systems.compose.changes import host_paths
 from nemeses.types.upgrade import NEW, OLD
 
 COMPILED = (".c", ".h", ".cc", ".cpp", ".cxx", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
@@ -63,7 +65,9 @@ class TwoVersions:
             marks,
             marked.version if marked else None,
             unmeasured=[name for name in code if self._edits(name) is None],
-            evidence=Evidence(self._change.root, self._files, builds, command, borrowed),
+            evidence=Evidence(
+                self._change.root, self._files, builds, command, borrowed, own, builder.makes_image
+            ),
         )
 
     def runtime(self, spec: RunSpec, choices: Choices) -> Subject:
@@ -79,7 +83,7 @@ class TwoVersions:
 
     def _stack(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
         """Compose builds its images itself, so the versions are copied only for a command that must run first."""
-        base = self._commit
+        base, built = self._commit, Build(self._change.root)
         names = self._names([spec.system])
         if not names:
             raise UsageError(f"gate: --system: {spec.system} is no source file of {self._change.root}")
@@ -97,9 +101,22 @@ class TwoVersions:
                     new.with_name(".env").symlink_to(variables)
             base, spec = str(old.parent), replace(spec, system=str(new))
         subject = with_ready_base(spec, base, choices)
-        read = self._files.changed if subject.base else ()
+        project, _, _ = sources(spec)
+        assert project is not None
+        used = [
+            path.resolve() for path in host_paths(project) if path.resolve().is_relative_to(built.directory)
+        ]
+        defining = {
+            path.resolve() for paths in inputs.sources(project.files, project.settings) for path in paths
+        }
+        read = [
+            name
+            for name in self._files.changed
+            if name in built.read or any(map((built.directory / name).is_relative_to, (*used, *defining)))
+        ]
         builds = {OLD: [Build(self._change.tree, read=read)], NEW: []}
-        subject.evidence = Evidence(self._change.root, self._files, builds, command)
+        is_used = bool(used or read)
+        subject.evidence = Evidence(self._change.root, self._files, builds, command, has_containers=is_used)
         return subject
 
     def _check_that_no_build_is_needed(self, spec: RunSpec) -> None:
@@ -108,7 +125,7 @@ class TwoVersions:
                 f"gate: --build: expected a command such as 'docker build -t ${IMAGE_VARIABLE} .'"
             )
         for name in self._files.changed:
-            if name.endswith(COMPILED):
+            if name.endswith(COMPILED) and not UNIT_TEST.search(name):
                 raise UsageError(
                     f"gate: --build: expected a command that compiles the changed {name}, or `{NO_BUILD}` for none"
                 )

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import filecmp
 import stat
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -88,6 +88,16 @@ def changes(new: Project, in_place: Project, old: Project, files: Comparison) ->
     found = {name: of_service(name, service) for name, service in new.services.items()}
     found |= {name: REMOVED for name in old.services if name not in found}
     return {name: what for name, what in found.items() if what}
+
+
+def host_paths(project: Project) -> Iterator[Path]:
+    """Yield the files and directories that a project's services mount or are built from."""
+    for service in project.services.values():
+        yield from (host_path(mapping[key]) for mapping, key in mounted(project.model, service))
+    for build in builds.needed(project).values():
+        contexts = (build.section.get("context", "."), *build.section.get("additional_contexts", {}).values())
+        yield from map(host_path, contexts)
+        yield builds.dockerfile_path(build.section)
 
 
 def _first(texts: Iterable[str]) -> str:

@@ -80,6 +80,23 @@ def test_a_node_may_use_only_its_own_copy(project, evidence_of, outside):
         assert mentions(str(error.value), str(path), "base")
 
 
+def test_an_own_file_of_the_same_name_excuses_no_outside_copy(evidence_of, outside):
+    evidence = evidence_of()
+    evidence.by_nodes["new"] = {
+        own(evidence, "new", "ci/protocol.py"),
+        write(outside / "protocol.py", SERVER),
+    }
+    with pytest.raises(UsageError, match="outside copy"):
+        evidence.check_copies()
+
+
+def test_what_a_build_links_to_or_installs_is_not_its_own_program(evidence_of, outside):
+    python, script = write(outside / "python3"), write(outside / "cli.js")
+    evidence = evidence_of(f"ln -s {python}; mkdir node_modules; touch node_modules/cli.js")
+    evidence.by_nodes["old"] = {python, script}
+    evidence.check_copies()
+
+
 def test_a_program_that_both_builds_install_is_rejected(evidence_of, outside):
     evidence = evidence_of(f"sleep 0.05; cp kv.c {outside}/server")
     evidence.by_nodes = {version: {outside / "server"} for version in ("old", "new")}

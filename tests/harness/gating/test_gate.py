@@ -83,6 +83,7 @@ def test_a_failure_of_the_base_is_only_a_warning(project, monkeypatch):
     called = project.gate("--minutes=30")
     assert called.code == 0, called
     assert {finding["level"] for finding in project.findings()} == {"warning"}
+    assert mentions(called.out.splitlines()[-1], "weak", "base's own")
 
 
 @pytest.mark.usefixtures("only_the_hunt")
@@ -283,7 +284,7 @@ def test_below_the_floor_only_a_shortened_gate_passes(project, monkeypatch, flag
     project.edit(REFACTORED)
     called = project.gate("--min-runs=1000", *flags)
     assert called.code == code
-    assert re.search(r"required 1000 .* --minutes \d+", called.out)
+    assert re.search(r"required 1000 .* --minutes, about \d+", called.out)
     assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == (code != 0)
 
 

@@ -219,8 +219,8 @@ def test_no_line_accepts_a_failure_that_looked_new_when_time_ran_out(pairs):
     assert (answer.verdict, answer.findings[0].key) == ("unknown", "")
 
 
-def test_a_side_effect_matters_only_if_it_is_more_frequent():
-    for change, verdict in (("S", "valid"), ("B", "invalid")):
+def test_a_side_effect_that_the_base_lacks_matters_if_it_recurs():
+    for change, verdict in (("S", "valid"), ("SSSSSSBS", "unknown"), ("B", "invalid")):
         bench = bench_of(failing(base="S", change=change))
         assert attributed(bench, STALE, LOST, side_effects=[LOST]).verdict == verdict
 

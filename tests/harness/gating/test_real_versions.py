@@ -80,7 +80,7 @@ def test_each_version_is_built_once_outside_the_working_tree(project, tmp_path_f
         ("web/src/app.js", True),
         ("art/logo.svg", True),
         ("website/app.js", False),
-        (".github/client.py", False),
+        (".github/compose.yaml", False),
         ("docs/conf.py", False),
         (IGNORED_FILE, False),
     ],
