@@ -95,7 +95,7 @@ def _withheld(trees: Trees, directory: Path) -> list[Path]:
 
 def is_generated_directory(directory: Path) -> bool:
     """Return whether a directory is a cache, a virtual environment or a store of runs."""
-    marks = ("pyvenv.cfg", "*/????????T??????Z-*")
+    marks = ("pyvenv.cfg", *(f"*/????????T??????Z-*/{name}" for name in ("run.yaml", "campaign.json")))
     return bool(GENERATED.fullmatch(directory.name)) or any(any(directory.glob(mark)) for mark in marks)
 
 

@@ -131,7 +131,7 @@ def tree_of(repository: Path, version: str) -> Path:
     if not _COMMIT.fullmatch(version):
         return Path(version)
     name = version
-    if submodules := sorted(_checked_out(repository)):  # an export has only these
+    if submodules := sorted(checked_out_submodules(repository)):  # an export has only these
         name += f"-{zlib.crc32(ascii(submodules).encode()):08x}"
     tree = cache_directory() / "versions" / name
     try:
@@ -234,7 +234,7 @@ def _pointers(repository: Path, commit: str) -> dict[str, str]:
     return {path: about.split()[2] for about, _, path in entries if about.startswith("160000 ")}
 
 
-def _checked_out(repository: Path) -> Iterator[str]:
+def checked_out_submodules(repository: Path) -> Iterator[str]:
     """Yield the paths of the working tree's submodules that are checked out, also the nested ones."""
     listed = ""
     if (repository / ".gitmodules").is_file():
@@ -244,7 +244,7 @@ def _checked_out(repository: Path) -> Iterator[str]:
         directory = (repository / path).resolve()
         if repository.resolve() in directory.parents and (directory / ".git").exists():
             yield path
-            yield from (f"{path}/{inner}" for inner in _checked_out(directory))
+            yield from (f"{path}/{inner}" for inner in checked_out_submodules(directory))
 
 
 def require_submodules(repository: Path, base: str) -> None:

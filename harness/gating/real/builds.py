@@ -15,7 +15,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,6 +34,7 @@ NO_BUILD = "true"
 """the build command of a system whose nodes compile their sources themselves, or do not use them"""
 RECORD_FORMAT = 2
 LOG_LINES = 30
+NEWER_S = 0.01
 BUILD_S = 3600.0
 """a build that takes longer is assumed to hang"""
 TOOL_VARIABLE = re.compile(
@@ -92,6 +93,8 @@ class Builder:
     command: str | None
     note: Callable[[str], None]
     makes_image: bool = False
+    changed: Collection[str] = ()
+    """the files that count as newer than the others, as after a checkout"""
 
     def build(self, name: str, sources: Sources, edited: Mapping[str, bytes] = {}) -> Build:
         """Build the version ``name``, in which some files may have ``edited`` content. Raises UsageError."""
@@ -104,7 +107,7 @@ class Builder:
             record = tree.with_suffix(".json")
             with _locked(tree):
                 if not (tree / BUILD_FILE).is_file() or (self.makes_image and not _image_id(tree)):
-                    _copy(sources, edited, tree)
+                    _copy(sources, edited, tree, self.changed)
                     record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
             products, read, period = json.loads(record.read_bytes())
@@ -182,7 +185,7 @@ def _killed_on_error(shell: subprocess.Popen[bytes]) -> Iterator[None]:
             signal.signal(ending, handler)
 
 
-def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path) -> None:
+def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Collection[str]) -> None:
     """Copy the files as new and unread, because a compiler's cache may trust their times."""
     shutil.rmtree(tree, ignore_errors=True)  # an earlier build has failed
     now = time.time()
@@ -191,7 +194,8 @@ def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path) -> None:
         shutil.copy(file, tree / path, follow_symlinks=path in edited)
         if path in edited:
             (tree / path).write_bytes(edited[path])
-        os.utime(tree / path, (0, now), follow_symlinks=False)
+        os.utime(tree / path, (0, now + NEWER_S * (path in newer)), follow_symlinks=False)
+    time.sleep(2 * NEWER_S)
 
 
 def _was_read(file: Path) -> bool:

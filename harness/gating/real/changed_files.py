@@ -52,11 +52,16 @@ def _working_files(root: Path, outputs: Collection[Path]) -> dict[str, Path]:
     """Return the files that git tracks, and those that it would add unless tests have generated them."""
     is_generated = cache(lambda directory: compose_upgrades.is_generated_directory(root / directory))
     tracked = versions.git(root, "ls-files", "-z", "--recurse-submodules").split("\0")
+    untracked = (
+        Path(inner, name)
+        for inner in ("", *versions.checked_out_submodules(root))
+        for name in versions.git(root / inner, "ls-files", "-z", "--others", "--exclude-standard").split("\0")
+    )
     added = [
-        name
-        for name in versions.git(root, "ls-files", "-z", "--others", "--exclude-standard").split("\0")
+        name.as_posix()
+        for name in untracked
         if not any(map((root / name).is_relative_to, outputs))
-        if not any(map(is_generated, reversed(Path(name).parents[:-1])))
+        if not any(map(is_generated, reversed(name.parents[:-1])))
     ]
     paths = {name: root / name for name in (*tracked, *added) if not name.endswith(".pyc")}
     return {name: path for name, path in paths.items() if path.is_symlink() or path.is_file()}

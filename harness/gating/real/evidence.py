@@ -120,7 +120,7 @@ class Evidence:
         """Raise UsageError if a node or the client used a file in place of its version's own."""
         for version, used in self.by_nodes.items():
             own = {path for path in used if self._is_in_a_build(path, version)}
-            own_names = {path.name for path in own}
+            own_names = set(map(_plain_name, own))
             for path in sorted(used - own):
                 if why := self._objection(path, version, own_names):
                     raise UsageError(f"gate: a node of {WORDS[version]} used {path}, {why}")
@@ -149,12 +149,12 @@ class Evidence:
             return "which git ignores; expected --build to make or copy it" if is_program(path) else ""
         if self._was_written_by_both_builds(path):
             return "which --build wrote for both versions; expected it to write into its own directory"
-        # A script that the build makes may start a third-party program of the same name.
-        for name in () if path.name in own_names else self._programs[version].get(path.name, ()):
-            return f"but --build makes {name}; expected the node to run that"
-        for name in self._namesakes.get(path.name, ()):
-            if self._is_copy(path, name) and not self.files.needs_no_run(name):
-                return f"an outside copy of {name}; expected the node to run the repository's"
+        for name in self._namesakes.get(_plain_name(path), ()):
+            if name in own.products and is_program(own.directory / name):
+                if _plain_name(path) not in own_names:  # else it may be a script that starts this namesake
+                    return f"but --build makes {name}; expected the node to run that"
+            elif self._is_copy(path, name):
+                return f"an outside copy of {name}; install that with --build or `pip install -e`, or name the repository's"
         return ""
 
     def check_use(self) -> None:
@@ -176,22 +176,19 @@ class Evidence:
             )
 
     @cached_property
-    def _programs(self) -> dict[str, dict[str, list[str]]]:
-        """The programs that each version's build makes, apart from the packages that it installs."""
-        found = {}
-        for version, copies in self.builds.items():
-            made = ((name, build.directory) for build in copies[:1] for name in build.products)
-            found[version] = _by_last_part(
-                name
-                for name, tree in made
-                if is_program(tree / name) and _resolved(tree / name).is_relative_to(tree)
-                if not (_is_installed(tree / name, tree) or self.files.needs_no_run(name))
-            )
-        return found
-
-    @cached_property
     def _namesakes(self) -> dict[str, list[str]]:
-        return _by_last_part(self.files.old | self.files.new)
+        """The sources and products of both versions by their plain names, without links and installed packages."""
+        products = [
+            name
+            for build in self._all_builds()
+            for name in build.products
+            if not ((file := build.directory / name).is_symlink() or _is_installed(file, build.directory))
+        ]
+        found: dict[str, list[str]] = {}
+        for name in dict.fromkeys((*self.files.old, *self.files.new, *products)):
+            if not self.files.needs_no_run(name):
+                found.setdefault(_plain_name(Path(name)), []).append(name)
+        return found
 
     def _all_builds(self) -> list[Build]:
         return [*self.builds[OLD], *self.builds[NEW]]
@@ -208,26 +205,26 @@ class Evidence:
         return any(began <= path.stat().st_ctime <= ended for began, ended in later)
 
     def _is_copy(self, path: Path, name: str) -> bool:
-        """Return whether a file has the name of a source file, and more than half of the lines of a version of it."""
+        """Return whether a file has the name of one in the repository, and most lines of a version of that."""
         if path.name != Path(name).name:
             return False
         if self.names([path]):
             return path == self.root / name
         lines = set(_content(path).splitlines())
-        least = 1 if name in self.files.changed else DISTINCTIVE_BYTES
-        for source in (files[name] for files in (self.files.old, self.files.new) if name in files):
-            own = set(_content(source).splitlines())
+        of_new = self.builds[NEW][0].directory if self.builds[NEW] else self.root
+        contents = {_content(tree / name) for tree in (self.builds[OLD][0].directory, of_new)}
+        least = 1 if len(contents) > 1 else DISTINCTIVE_BYTES
+        for content in contents:
+            own = set(content.splitlines())
             common = _size(lines & own)
             if common >= least and 2 * common > max(_size(lines), _size(own)):
                 return True
         return False
 
 
-def _by_last_part(names: Iterable[str]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
-    for name in names:
-        found.setdefault(Path(name).name, []).append(name)
-    return found
+def _plain_name(path: Path) -> str:
+    """Return a file's name without a version, as ``libkv.so`` for ``libkv.so.1.0``."""
+    return re.sub(r"(?<=\.so)(\.\d+)+$", "", path.name)
 
 
 def _is_installed(path: Path, tree: Path) -> bool:

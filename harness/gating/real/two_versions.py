@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -47,9 +48,9 @@ class TwoVersions:
             return self._stack(spec, command, choices)
         if command is None:
             self._check_that_no_build_is_needed(spec)
-        builder = Builder(self._change.root, command, self._note, makes_image=spec.env == "docker")
+        of_base, builder = self._builders(command, makes_image=spec.env == "docker")
         lent = self._lent(spec)
-        old = builder.build("the base", self._old | lent)
+        old = of_base.build("the base", self._old | lent)
         new = builder.build("the change", self._new)
         own = self._names(_named_tests(spec))
         code = [name for name in self._files.changed if name not in own and not UNIT_TEST.search(name)]
@@ -81,6 +82,11 @@ class TwoVersions:
             real, self._commit, choices, marks, marked.version if marked else None, is_runtime=True
         )
 
+    def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
+        """Return the builders of the base and of the change."""
+        builder = partial(Builder, self._change.root, command, self._note, makes_image)
+        return builder(), builder(frozenset(self._files.changed))
+
     def _stack(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
         """Compose builds its images itself, so the versions are copied only for a command that must run first."""
         base, built = self._commit, Build(self._change.root)
@@ -88,8 +94,8 @@ class TwoVersions:
         if not names:
             raise UsageError(f"gate: --system: {spec.system} is no source file of {self._change.root}")
         if command is not None:
-            builder = Builder(self._change.root, command, self._note)
-            old = Path(builder.build("the base", self._old).version, names[0])
+            of_base, builder = self._builders(command)
+            old = Path(of_base.build("the base", self._old).version, names[0])
             built = builder.build("the change", self._new)
             if not built.products and command != NO_BUILD:
                 raise UsageError(
@@ -101,23 +107,32 @@ class TwoVersions:
                     new.with_name(".env").symlink_to(variables)
             base, spec = str(old.parent), replace(spec, system=str(new))
         subject = with_ready_base(spec, base, choices)
+        subject.evidence = self._evidence_of_stack(spec, built, command)
+        return subject
+
+    def _evidence_of_stack(self, spec: RunSpec, built: Build, command: str | None) -> Evidence:
+        """Take as read what defines a stack, and what it mounts or builds from. Raises UsageError."""
         project, _, _ = sources(spec)
         assert project is not None
-        used = [
-            path.resolve() for path in host_paths(project) if path.resolve().is_relative_to(built.directory)
+        root, tree = self._change.root, built.directory
+        paths = [path.resolve() for path in host_paths(project)]
+        used = [path for path in paths if path.is_relative_to(tree)]
+        for path in set(paths).difference(used):
+            if any((root / name).is_relative_to(path) for name in built.products):
+                raise UsageError(
+                    f"gate: both versions would use {path} in place of what --build makes; "
+                    "expected a path relative to the Compose file"
+                )
+        defining = [
+            path.resolve() for some in inputs.sources(project.files, project.settings) for path in some
         ]
-        defining = {
-            path.resolve() for paths in inputs.sources(project.files, project.settings) for path in paths
-        }
         read = [
             name
             for name in self._files.changed
-            if name in built.read or any(map((built.directory / name).is_relative_to, (*used, *defining)))
+            if name in built.read or any(map((tree / name).is_relative_to, (*used, *defining)))
         ]
         builds = {OLD: [Build(self._change.tree, read=read)], NEW: []}
-        is_used = bool(used or read)
-        subject.evidence = Evidence(self._change.root, self._files, builds, command, has_containers=is_used)
-        return subject
+        return Evidence(root, self._files, builds, command, has_containers=bool(used or read))
 
     def _check_that_no_build_is_needed(self, spec: RunSpec) -> None:
         if spec.env == "docker":

@@ -97,6 +97,14 @@ def test_what_a_build_links_to_or_installs_is_not_its_own_program(evidence_of, o
     evidence.check_copies()
 
 
+@pytest.mark.parametrize(("made", "installed"), [("libkv.so", "libkv.so.1.0.0"), ("kv.dat", "kv.dat")])
+def test_an_installed_copy_of_a_product_is_rejected(evidence_of, outside, made, installed):
+    evidence = evidence_of(f"cp kv.c {made}")
+    evidence.by_nodes["new"] = {write(outside / installed, "1")}
+    with pytest.raises(UsageError, match=made):
+        evidence.check_copies()
+
+
 def test_a_program_that_both_builds_install_is_rejected(evidence_of, outside):
     evidence = evidence_of(f"sleep 0.05; cp kv.c {outside}/server")
     evidence.by_nodes = {version: {outside / "server"} for version in ("old", "new")}

@@ -96,6 +96,34 @@ def test_only_documentation_ci_files_and_ignored_paths_need_no_run(project, call
         assert name in called.out.splitlines()[-1]
 
 
+@pytest.mark.parametrize("name", ["plugins/new.py", "db/migrations/20270102T153000Z-keys/up.sql"])
+def test_an_untracked_file_is_a_change(project, name):
+    Path("plugins").mkdir()
+    git("plugins", "init", "--quiet")
+    git("plugins", "commit", "--quiet", "--allow-empty", "--message=first")
+    project.commit("", **{".gitmodules": '[submodule "plugins"]\npath = plugins\nurl = ./plugins\n'})
+    assert not subjects("./kv")
+    script(name)
+    assert subjects("./kv")
+
+
+def test_a_build_finds_a_changed_file_newer_than_what_was_generated_from_it(project):
+    script("kv.in")
+    script("kv")
+    project.commit("")
+    script("kv.in", 2)
+    assert outputs(*subjects("./kv", build="[ ! kv.in -nt kv ] || cp kv.in kv")) == ["1", "2"]
+
+
+def test_sources_do_not_hide_the_package_that_a_build_installs(project):
+    script("src/kv/__init__.py")
+    project.commit("")
+    project.edit("# a comment")
+    for package, has_sources in (("kv", False), ("other", True)):
+        [subject] = subjects("./kv", build=f"mkdir -p .venv/lib/python3/site-packages/{package}")
+        assert (f"{subject.base}/src" in Version(subject.base).variables()["PYTHONPATH"]) == has_sources
+
+
 def test_a_change_cannot_ignore_its_own_files(project):
     project.commit("", **{IGNORED_FILE: IGNORED_FILE})
     Path(IGNORED_FILE).write_text("protocol.py")
