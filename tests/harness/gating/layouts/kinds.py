@@ -249,6 +249,7 @@ GO = Kind(
 )
 
 # Both versions share Cargo's target directory, which is the usual way to avoid cold builds.
+# A build script that watches a directory would make Cargo rebuild every copy, so plugins are read at the start.
 RUST = Kind(
     {
         **CONFIGURATION,
@@ -261,17 +262,12 @@ RUST = Kind(
         "src/server.rs": server("server.rs"),
         "src/main.rs": (
             f'#[path = "../{SUBMODULE}/limit.rs"]\nmod limit;\nmod server;\n\nfn main() {{\n'
-            '    let plugins: u32 = env!("PLUGINS").parse().unwrap();\n'
+            '    let files = std::fs::read_dir("plugins").unwrap().map(|entry| entry.unwrap().path());\n'
+            "    let plugins: u32 = files.map(|file| (std::fs::read(file).unwrap()[0] - b'0') as u32).sum();\n"
             '    let built = cfg!(feature = "mode1") as u32 + 2 * cfg!(feature = "mode2") as u32;\n'
             "    server::serve(@source@ + built + limit::LIMIT + codec::CODEC + plugins);\n}\n"
         ),
         f"{SUBMODULE}/limit.rs": "pub const LIMIT: u32 = @submodule@;\n",
-        "build.rs": (
-            "fn main() {\n    let mut total = 0;\n"
-            '    for entry in std::fs::read_dir("plugins").unwrap() {\n'
-            "        total += std::fs::read(entry.unwrap().path()).unwrap()[0] - b'0';\n    }\n"
-            '    println!("cargo:rerun-if-changed=plugins\\ncargo:rustc-env=PLUGINS={total}");\n}\n'
-        ),
         "Cargo.toml": (
             '[package]\nname = "kv"\nversion = "1.0.0"\nedition = "2021"\n\n'
             '[dependencies]\ncodec = { path = "@top@/registry/@dependency@" }\n\n'
