@@ -154,7 +154,7 @@ class Evidence:
                 if _plain_name(path) not in own_names:  # else it may be a script that starts this namesake
                     return f"but --build makes {name}; expected the node to run that"
             elif self._is_copy(path, name):
-                return f"an outside copy of {name}; install that with --build or `pip install -e`, or name the repository's"
+                return f"an outside copy of {name}; use --build or `pip install -e`, or name the repository's"
         return ""
 
     def check_use(self) -> None:
