@@ -37,6 +37,15 @@ def test_a_bug_in_a_program_is_stopped(project, call):
     assert mentions(replayed.out, "recorded version")
 
 
+def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, call):
+    project.commit(NODE.replace('body.get("echo")', '"wrong"'))
+    project.edit(NODE)
+    flags = (*BRIEF, "--minutes=0.3", "--nemesis=pause", "--time-limit=2", "--min-fault-runs=50")
+    called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
+    assert called.code == 0, called
+    assert mentions(called.out.splitlines()[-1], "weak", "without faults", "50 runs", "pause", "--minutes")
+
+
 def test_a_directory_whose_program_needs_another_command(project, call, tmp_path_factory):
     old = tmp_path_factory.mktemp("old")
     (old / "server.py").write_text(SERVER)
