@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -117,6 +118,7 @@ def checked(spec: RunSpec) -> Plan:
     _check_groups(planned)
     check_functions(spec, planned.sut)
     _check_system(planned)
+    _check_assertions(planned)
     _check_versions(planned)
     check_workload(planned.sut, planned.workload, planned.checkers)
     _check_nemesis(planned)
@@ -247,6 +249,18 @@ def _check_system(subject: Subject) -> None:
             )
     with as_usage_error(ValueError, "options.config: "):
         system.check(spec.bug, subject.config, spec.member_names(), spec.node_names()[spec.nodes :])
+
+
+def _check_assertions(planned: Plan) -> None:
+    """Raise UsageError if the run has checks that Python has emptied, so that they would always pass."""
+    spec, sut = planned.spec, planned.sut
+    has_invariants = spec.simulated and (sut.invariants or sut.step_invariants)
+    if sys.flags.optimize and (has_invariants or spec.functions):
+        checks = "invariants" if has_invariants else "drivers and checks"
+        raise UsageError(
+            f"this run's {checks} need `assert` statements, which Python is ignoring; "
+            "unset PYTHONOPTIMIZE, and do not pass -O"
+        )
 
 
 def _check_versions(planned: Plan) -> None:
