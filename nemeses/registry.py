@@ -15,6 +15,7 @@ from types import ModuleType
 from nemeses import types, user_file, variants
 from nemeses.family import Family, Shape
 from nemeses.port import Interface
+from splitbrain_io.broken_plugins import loadable
 from splitbrain_loader.plugins import entry_points
 
 GROUP = "splitbrain.nemeses"
@@ -88,8 +89,9 @@ class UnknownNameError(ValueError):
 
 
 def names() -> list[str]:
-    """List the names of all fault families, built-in ones first."""
-    return list(dict.fromkeys([*BUILT_IN, *sorted(e.name for e in entry_points(group=GROUP))]))
+    """List the names of all fault families, built-in ones first, without broken plug-ins."""
+    others = {e.name for e in entry_points(group=GROUP)} - BUILT_IN.keys()
+    return [*BUILT_IN, *loadable(others, _from_others)]
 
 
 def built_in(name: str) -> bool:

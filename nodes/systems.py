@@ -55,12 +55,25 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
     return system
 
 
+BROKEN: dict[str, str] = {}
+"""the name of each plug-in that cannot be loaded -> why. Only a run of that system must fail."""
+
+
+def load_plugin(point: EntryPoint) -> object:
+    """Return what a plug-in registers. If that fails, record why in ``BROKEN`` and return None."""
+    try:
+        return point.load()
+    except (Exception, SystemExit) as e:  # noqa: BLE001  an import can raise anything
+        BROKEN[point.name] = f"{point.value} cannot be loaded: {type(e).__name__}: {e}"
+        return None
+
+
 def _installed() -> dict[str, System]:
     systems = {system.name: system for system in OWN}
     points = [*entry_points(group=GROUP)]
     points += [own for own in (HYBRID, FLEET_BFT) if all(point.name != own.name for point in points)]
     for point in sorted(points, key=lambda p: p.name):
-        loaded = point.load()
+        loaded = load_plugin(point)
         if isinstance(loaded, System):
             systems[point.name] = completed(loaded)
     return systems

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from difflib import get_close_matches
 
+from splitbrain_io.broken_plugins import loadable
 from splitbrain_loader.plugins import entry_points
 from workloads import (
     bank,
@@ -74,9 +75,9 @@ class UnknownNameError(ValueError):
 
 
 def names() -> list[str]:
-    """List all workloads, this package's first, without aliases."""
+    """List all workloads, this package's first, without aliases and broken plug-ins."""
     others = {e.name for e in entry_points(group=GROUP)} - WORKLOADS.keys()
-    return [*WORKLOADS, *sorted(others)]
+    return [*WORKLOADS, *loadable(others, get)]
 
 
 def get(name: str) -> Workload:

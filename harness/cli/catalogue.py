@@ -25,11 +25,12 @@ def register(app: typer.Typer) -> None:
 
 def _systems() -> Rows:
     from harness.planning.system_registry import adapters  # noqa: PLC0415
-    from nodes.systems import SYSTEMS  # noqa: PLC0415 (imported lazily)
+    from nodes.systems import BROKEN, SYSTEMS  # noqa: PLC0415 (imported lazily)
 
     served = {name: system.requests for name, system in SYSTEMS.items()}
     served |= {name: adapter.requests for name, adapter in adapters().items()}
-    return [(name, ", ".join(sorted(served[name]))) for name in sorted(served)]
+    described = {name: ", ".join(sorted(requests)) for name, requests in served.items()}
+    return [*sorted((described | BROKEN).items())]
 
 
 def _workloads() -> Rows:

@@ -41,7 +41,7 @@ from harness.systems.user_file import adapter_of
 from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
 from nodes.description import Invariant, Roles
 from nodes.system_file import loaded, system_in
-from nodes.systems import GROUP, SYSTEMS, System
+from nodes.systems import BROKEN, GROUP, SYSTEMS, System, load_plugin
 from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.references import resolve
 
@@ -56,7 +56,7 @@ _protocols: dict[tuple[str | None, ...], SystemUnderTest] = {}
 def adapters() -> dict[str, Adapter]:
     found: dict[str, Adapter] = {a.name: a for a in (ETCD, REDIS, PYSYNCOBJ, ZOOKEEPER, NATS)}
     for point in sorted(entry_points(group=GROUP), key=lambda p: p.name):
-        if isinstance(installed := point.load(), Adapter):
+        if isinstance(installed := load_plugin(point), Adapter):
             found[point.name] = installed
     return found
 
@@ -86,6 +86,8 @@ def with_groups(spec: RunSpec, stated: Container[str] = (), sut: SystemUnderTest
 def _resolved(spec: RunSpec) -> SystemUnderTest:
     if spec.bin is not None:
         return of_program(spec.bin)
+    if spec.system in BROKEN:  # also if it was to replace a built-in system
+        raise ValueError(BROKEN[spec.system])
     if (system := described(spec)) is not None:
         # Every run of a hunt asks again.
         key = system.name, spec.version, spec.checks_from
