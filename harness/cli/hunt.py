@@ -26,7 +26,7 @@ from harness.cli.common import (
     say_if_uncompiled,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
-from harness.cli.run import say_known
+from harness.cli.run import say_known, say_refused
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, say_shrunk
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, nearest
@@ -129,6 +129,7 @@ def _say_result(result: HuntResult, *, verbose: bool) -> None:
     ):
         say(line)
     say_known(result.state, result.directory)
+    say_refused(result.state, "hunt")
     outcome = outcome_line(result.judgement.code, unconfirmed=bool(tried.unconfirmed))
     if tried.first_pass is not None:
         outcome = f"{outcome}, but {tried.first_pass.summary}"

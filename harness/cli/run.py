@@ -187,14 +187,14 @@ def say_known(state: State, folder: Path) -> None:
         say(f"  {one.line}{where}", {"again": "red", "new": "red", "gone": "green"}.get(one.state))
 
 
-def say_refused(state: State, campaign: Path) -> None:
+def say_refused(state: State, source: Path | str) -> None:
     """Print an error if any runs could not start: the reason for the first, and the number of others."""
     not_started = [entry for entry in (*state.baseline, *state.runs) if entry.refused]
     if not_started:
         first = not_started[0]
         where = f"{first.group}, seed {first.seed}".removeprefix(", ")
         others = f", and {len(not_started) - 1} more" if len(not_started) > 1 else ""
-        say_error(one_line(f"{campaign}: {where}: {first.why}{others}"))
+        say_error(one_line(f"{source}: {where}: {first.why}{others}"))
 
 
 def check_plan(planned: list[Planned], source: str) -> None:

@@ -32,6 +32,7 @@ from nemeses.draws import weighted
 from nemeses.fault import Fault, Target
 from nemeses.types import request, step
 from workloads import registry as workloads
+from workloads.port import Workload
 
 LENGTHS = (3, 4, 6)
 """lengths of the main phase, in recovery times"""
@@ -63,7 +64,8 @@ def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunS
     )
     options, recovery_s, answer_s = short_settings(draws, spec, system, retries=draws.below(4) > 0)
     options |= {"burst": draws.choice((1, 2, 2, 3)), **base.options, "config": options["config"]}
-    options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
+    conflicting = conflicting_options(draws, spec.workload, system.requests)
+    options["workload"] = conflicting | base.options.get("workload", {})
     recovery_ms, length = max(1, round(recovery_s * 1000)), draws.choice(LENGTHS)
     limit_ms, operations = recovery_ms * length, draws.choice(OPERATIONS)
     trip_ms = max(1, options.get("latency", {}).get("mean_us", 1_000) // 500)
@@ -100,8 +102,8 @@ def sensitive_workload(draws: Stream, space: SearchSpace) -> str:
     return weighted(draws, list(zip(names, weights, strict=True)))
 
 
-def conflicting_options(draws: Stream, name: str) -> dict[str, Any]:
-    """Choose few keys, so that requests conflict, and in half of the runs an unusual mix of operations."""
+def conflicting_options(draws: Stream, name: str, requests: frozenset[str]) -> dict[str, Any]:
+    """Choose few keys, so that requests conflict, and in half of the runs an unusual mix of these ``requests``."""
     workload = workloads.get(name)
     # Linearizability holds if it holds for each key. Transactions and weaker models can go wrong between keys.
     keys = draws.choice((1, 1, 1, 2) if "linearizability" in workload.checkers else (1, 2, 3, 3))
@@ -109,7 +111,15 @@ def conflicting_options(draws: Stream, name: str) -> dict[str, Any]:
     shares = [option for option in workload.options if option.name.endswith("_percent")]
     for option in shares if draws.below(2) else ():
         chosen[option.name] = min(draws.choice((10, 30, 30, 50)), 90 // len(shares), option.high)
-    return chosen
+    unusable = _unusable_options(workload, requests)
+    return {option: value for option, value in chosen.items() if option not in unusable}
+
+
+def _unusable_options(workload: Workload, requests: frozenset[str]) -> set[str]:
+    """Name the options that would make the workload send other requests than these."""
+    spare = [options for request, options in workload.spare.items() if request not in requests]
+    extra = [options for needed, options in workload.extras.items() if not requests.issuperset(needed)]
+    return {name for options in (*spare, *extra) for name in options}
 
 
 @dataclass

@@ -91,7 +91,8 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     if "batch_us" in options:
         options["batch_us"] = base.options.get("batch_us", BATCH_US)
     options["burst"] = base.options.get("burst", 1)
-    options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
+    conflicting = conflicting_options(draws, spec.workload, system.requests)
+    options["workload"] = conflicting | base.options.get("workload", {})
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * draws.choice(LENGTHS_WITH_INVARIANTS if _has_invariants(system) else LENGTHS)
     outage = draws.choice(OUTAGES) if draws.chance(OUTAGE_PPM) else 0
