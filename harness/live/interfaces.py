@@ -33,11 +33,12 @@ from nemeses.types.vanish import CablePort
 
 
 def _no_namespaces(_: Subject) -> str:
-    return "" if namespaces.able() else "network namespaces require root"
+    return "" if namespaces.able() else "network namespaces require root with CAP_SYS_ADMIN and CAP_NET_ADMIN"
 
 
 def _no_packet_relay(_: Subject) -> str:
-    return "" if namespaces.able() and packets.able() else "carrying packets requires root and /dev/net/tun"
+    why = "carrying packets requires /dev/net/tun, and root with CAP_SYS_ADMIN and CAP_NET_ADMIN"
+    return "" if namespaces.able() and packets.able() else why
 
 
 def _no_fake_clock(subject: Subject) -> str:

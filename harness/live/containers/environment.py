@@ -19,7 +19,6 @@ the harness was killed, by the next cleanup of orphans.
 from __future__ import annotations
 
 import asyncio
-import os
 import threading
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
@@ -47,6 +46,7 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import CLIENT, METRICS, TcpChannel
 from harness.live.members.member import Member, node_folder
 from harness.live.members.program import Build, ProtocolProgram, secret_of, tcp_arguments
+from harness.live.privileges import is_privileged
 from harness.live.remote.container import namespaces
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import RemoteError
@@ -82,7 +82,7 @@ def check(subject: Subject) -> None:
 
 
 def _way(spec: RunSpec) -> str:
-    return LINKS.of(spec) or ("inside" if os.geteuid() == 0 else "gateway")
+    return LINKS.of(spec) or ("inside" if is_privileged() else "gateway")
 
 
 class Containers:

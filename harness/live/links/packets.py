@@ -25,6 +25,7 @@ from harness.live.links.lost_replies import LostReplies
 from harness.live.links.namespace_proxy import inside
 from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules, arrivals, damaged
+from harness.live.privileges import is_privileged
 from harness.planning.random_streams import Streams
 
 DEVICE = "splitbrain0"
@@ -41,7 +42,7 @@ BURST = 64
 
 def able() -> bool:
     """Return whether this process may create network devices (TUN) whose packets it reads and writes itself."""
-    return os.geteuid() == 0 and TUN.exists()
+    return is_privileged() and TUN.exists()
 
 
 def has_tun() -> bool:

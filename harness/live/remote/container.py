@@ -7,7 +7,6 @@ lets host tools such as ``iptables`` act on the container's network, so the imag
 from __future__ import annotations
 
 import io
-import os
 import selectors
 import socket
 import ssl
@@ -24,6 +23,7 @@ import docker.errors
 import requests.exceptions
 
 from harness.live.containers.engine import TROUBLE, one_line
+from harness.live.privileges import is_privileged
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import RemoteError
 from harness.live.remote.shell import ChannelStream, Shell
@@ -160,8 +160,8 @@ def namespaces(name: str, container: Any) -> LocalRemote | None:
 
 
 def is_here(container: Any) -> bool:
-    """Return whether the container's process runs on this machine, and this process is root."""
-    return is_local(container) and not os.geteuid()
+    """Return whether the container's process runs on this machine, and this process may enter its namespaces."""
+    return is_local(container) and is_privileged()
 
 
 def is_local(container: Any) -> bool:
