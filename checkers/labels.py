@@ -13,6 +13,7 @@ FIGURES = {
     ("availability", "longest_gap_ms"): "longest_gap_in_the_main_phase_ms",
     ("availability", "outage_ppm"): "outage_in_the_main_phase_ppm",
     ("progress", "first_ok_ms"): "ms_to_the_first_success_after_fault",
+    ("progress", "idle_ms"): "ms_without_requests_after_fault",
 }
 """(checker, a stored key of its coverage) -> a more exact name for reports"""
 

@@ -34,6 +34,7 @@ from checkers.liveness.excuses import Excuse
 from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
 from checkers.liveness.pace import Window
 from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
+from checkers.liveness.recovery import Recovering, Recovery
 from checkers.liveness.service import Streak, is_served
 from checkers.liveness.streaks import Streaks
 from checkers.liveness.timeline import Timeline
@@ -105,6 +106,7 @@ class Progress(Running):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._limit_s = None if self.options.get("max_recovery_s") is None else self.option("max_recovery_s")
+        self._limit = int((self._limit_s or 0) * SECOND)
         allowance_s = self.option("allowance_s")
         if allowance_s is None:
             allowance_s = max(REAL_TIME_S, self.option("patience_s"), self._limit_s or 0)
@@ -124,10 +126,9 @@ class Progress(Running):
         self._before: Window | None = None
         self._pace: Window | None = None
         """the window that is being measured: before the first fault, or after the recovery from the last"""
-        self._recovering: dict[int, int] = {}
-        """each healed fault after which nothing was served yet -> its heal, delayed by the quiet period"""
-        self._recoveries: dict[int, int] = {}
-        """fault -> ns from its heal to the first success"""
+        self._recovering: dict[int, Recovering] = {}
+        self._recoveries: dict[int, Recovery] = {}
+        """by fault, before and after the first success that followed its heal"""
 
     def check(self, record: Record) -> Result:
         fresh = type(self)({"nodes": record.nodes, **record.options})
@@ -144,7 +145,8 @@ class Progress(Running):
             self._main = op.time
         elif op.f == PHASE and value.get("name") == FINAL:
             self._final = op.time
-            self._recovering = {f: op.time - max(0, self._end - heal) for f, heal in self._recovering.items()}
+            for recovering in self._recovering.values():
+                recovering.skip_quiet(self._end, op.time)
         elif type(value.get("fault")) is int and value.get("phase") == "start":
             if self._pace is not None:
                 self._pace.until = op.time
@@ -153,7 +155,7 @@ class Progress(Running):
             self._heal, self._at_heal = op, (self._operations, self._served)
             self._pace = Window(op.time + self._allowance)
             self._contention.healed(op.time)
-            self._recovering[value["fault"]] = op.time
+            self._recovering[value["fault"]] = Recovering(op.time, self._limit)
 
     def began(self, op: Op, position: int) -> None:
         del position
@@ -170,6 +172,8 @@ class Progress(Running):
         del begin, end
         self._end = op.time
         served = is_served(op)
+        if self._recovering:
+            self._time_recoveries(invoke, op, served=served)
         conflict = "" if served else self._contention.explain(invoke, op, self.open.values())
         self._contention.ended(invoke, op)
         if self._pace is not None and self._final is None and not conflict:
@@ -180,9 +184,18 @@ class Progress(Running):
         self._streaks.succeeded(invoke, op)
         self._served += 1
         self._last_served = op.time
-        if served and self._recovering:
-            self._recoveries |= {fault: op.time - heal for fault, heal in self._recovering.items()}
+
+    def _time_recoveries(self, invoke: Op, op: Op, *, served: bool) -> None:
+        if served:
+            self._recoveries |= self._measured(invoke.time)
             self._recovering.clear()
+        for recovering in self._recovering.values():
+            recovering.failed(invoke.time, op.time)
+
+    def _measured(self, served: int | None = None) -> dict[int, Recovery]:
+        """Measure the unfinished recoveries up to now. ``served``: when the request that ends them was sent."""
+        waiting = [invoke.time for invoke, _ in self.open.values()]
+        return {fault: one.until(self._end, waiting, served) for fault, one in self._recovering.items()}
 
     def violated(self) -> bool:
         """Nothing is certain before the end: a fault that is still being injected may explain a slow recovery."""
@@ -190,13 +203,15 @@ class Progress(Running):
 
     def result(self) -> Result:
         faults = Timeline(self._nemesis.faults())
+        recoveries = sorted(self._recoveries.items())
         coverage: dict[str, Any] = {
             "operations": self._operations,
             "answered": self._served,
             "faults": len(self._nemesis.faults()),
             "longest_fault_ms": faults.longest(self._end) // MS,
             "allowance_ms": self._allowance // MS,
-            "first_ok_ms": {str(fault): ns / 1_000_000 for fault, ns in sorted(self._recoveries.items())},
+            "first_ok_ms": {str(fault): one.took / MS for fault, one in recoveries},
+            "idle_ms": {str(fault): one.idle / MS for fault, one in recoveries},
             "invoked_since_heal": self._operations - self._at_heal[0],
             "answered_since_heal": self._served - self._at_heal[1],
         }
@@ -385,23 +400,25 @@ class Progress(Running):
     def _slow_recoveries(self) -> list[Anomaly]:
         if self._limit_s is None:
             return []
-        faults, limit = self._nemesis.faults(), int(self._limit_s * SECOND)
+        faults, recoveries = self._nemesis.faults(), self._recoveries | self._measured()
         spans = [widest_span(fault, self._end) for fault in faults]
-        return [a for fault in faults if (a := self._slow_recovery(fault, spans, limit)) is not None]
+        found = (self._slow_recovery(fault, recoveries.get(fault.number), spans) for fault in faults)
+        return [anomaly for anomaly in found if anomaly is not None]
 
-    def _slow_recovery(self, fault: Fault, spans: list[tuple[int, int]], limit: int) -> Anomaly | None:
+    def _slow_recovery(
+        self, fault: Fault, recovery: Recovery | None, spans: list[tuple[int, int]]
+    ) -> Anomaly | None:
         """Return an anomaly if the first success after a fault came too late, or never."""
-        if fault.stop is None:
+        if fault.stop is None or recovery is None or recovery.took - recovery.idle <= self._limit:
             return None
-        heal, took = fault.stop.time, self._recoveries.get(fault.number)
-        if (self._end - heal if took is None else took) <= limit:
-            return None
-        if any(start <= heal + limit and stop > heal for start, stop in spans):
+        heal = fault.stop.time
+        if any(start <= recovery.overdue and stop > heal for start, stop in spans):
             return None  # another fault was in force, and may have caused the delay
         when = "no operation succeeded after that"
-        if took is not None:
-            when = f"the first operation succeeded {seconds(took)} later"
-        text = f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is {seconds(limit)}"
+        if recovery.is_served:
+            when = f"the first operation succeeded {seconds(recovery.took)} later"
+        limit = seconds(self._limit)
+        text = f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is {limit}"
         data = {"fault": fault.number, "stop_ns": heal}
         return Anomaly("slow-recovery", [fault.stop.index], explanation=text, data=data)
 

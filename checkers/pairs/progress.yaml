@@ -4,10 +4,10 @@
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n0]}]
     - [nemesis, info, kill, null, {fault: 0, phase: stop, targets: [n0]}, {time_ms: 1000}]
     - [0, invoke, write, x, 1, {time_ms: 1100}]
-    - [0, ok, write, x, 1, {time_ms: 1200}]
+    - [0, ok, write, x, 1, {time_ms: 1500}]
     - [0, invoke, write, x, 2, {time_ms: 1690}]
     - [0, ok, write, x, 2, {time_ms: 1700}]
-  change: {3: [0, fail, write, x, 1, {time_ms: 1200}]}
+  change: {3: [0, fail, write, x, 1, {time_ms: 1500}]}
 - anomaly: no-progress-after-heal
   options: {allowance_s: 2}
   ops:

@@ -269,10 +269,11 @@ def outage_fraction(results: Sequence[Result]) -> float | None:
 def recovery_s(results: Sequence[Result]) -> float | None:
     """Return the longest time, in seconds, from the end of a fault to the next successful operation.
 
-    Intervals that overlap another fault are ignored.
+    Intervals that overlap another fault are ignored. Time in which no client was asking does not count.
     """
     found = next((r for r in results if r.checker == "availability"), None)
     rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []
+    idle_ms = next((r.coverage.get("idle_ms", {}) for r in results if r.checker == "progress"), {})
     worst: float | None = None
     for row in rows:
         if row.get("first_ok_ms") is None:
@@ -280,5 +281,6 @@ def recovery_s(results: Sequence[Result]) -> float | None:
         heal = row["stop_ns"]
         first = heal + row["first_ok_ms"] * 1_000_000
         if not any(other["start_ns"] <= first and other["stop_ns"] > heal for other in rows):
-            worst = max(worst or 0.0, row["first_ok_ms"] / 1000)
+            took_ms = row["first_ok_ms"] - idle_ms.get(str(row.get("fault")), 0)
+            worst = max(worst or 0.0, took_ms / 1000)
     return worst

@@ -17,9 +17,18 @@ from tests.checkers.liveness.steady_clients import STEADY, run
 TWO = {"allowance_s": 2}
 
 
+def waiting_until(first: int) -> History:
+    """Return a history in which a request waits from the heal at 2000 ms until just after the first success."""
+    h = run([*STEADY, first])
+    h.invoke(2, "write", 3, at_ms=2000)
+    h.ok(2, "write", 3, at_ms=first + 1)
+    h.ops.sort(key=lambda op: op.time)
+    return h
+
+
 @pytest.mark.parametrize(("first", "verdict"), [(2500, "valid"), (2501, "invalid")])
 def test_the_gate(first: int, verdict: str) -> None:
-    h = run([*STEADY, first])
+    h = waiting_until(first)
     assert h.judge(Progress(), **TWO).verdict == "valid"
     result = h.judge(Progress(), max_recovery_s=0.5)
     assert result.verdict == verdict
@@ -27,7 +36,7 @@ def test_the_gate(first: int, verdict: str) -> None:
 
 
 def test_a_fault_in_force_excuses_the_wait() -> None:
-    h = run([*STEADY, 3900])
+    h = waiting_until(3900)
     assert types(h.judge(Progress(), max_recovery_s=1)) == ["slow-recovery"]
     for at, what in ((2100, "start"), (3890, "stop")):
         h.nemesis("pause", {"fault": 1, "phase": what, "targets": ["n1"]}, at_ms=at)
@@ -37,13 +46,45 @@ def test_a_fault_in_force_excuses_the_wait() -> None:
 
 @pytest.mark.parametrize(("since_ms", "found"), [(2100, []), (3100, ["slow-recovery"])])
 def test_a_fault_excuses_the_wait_while_it_is_being_injected(since_ms: int, found: list[str]) -> None:
-    h = run([*STEADY, 3900])
+    h = waiting_until(3900)
     h.nemesis(
         "kill", {"fault": 1, "phase": "start", "targets": ["n1"], "since": since_ms * 10**6}, at_ms=3800
     )
     h.nemesis("kill", {"fault": 1, "phase": "stop", "targets": ["n1"]}, at_ms=3890)
     h.ops.sort(key=lambda op: op.time)
     assert types(h.judge(Progress(), max_recovery_s=1)) == found
+
+
+@pytest.mark.parametrize(
+    ("requests", "is_slow"),
+    [
+        ([(900, "info", 1800), (1800, "ok", 1802)], False),  # the fault swallowed the first request
+        ([(900, "info", 1800)], False),
+        ([(1010, "fail", 1020), (1800, "ok", 1802)], False),
+        ([(1010, "fail", 1020)], False),
+        ([(900, "ok", 1800)], True),
+        ([(1700, "ok", 2100)], True),
+        ([(1010, "info", 1800), (1800, "ok", 1802)], True),
+        ([(1400, "fail", 1401), (1800, "ok", 1802)], True),
+        ([(1400, "fail", 1401)], True),
+    ],
+)
+def test_only_time_with_requests_counts(requests: list[tuple[int, str, int]], is_slow: bool) -> None:
+    h = run([10], start=800, stop=1000, end=20)
+    for sent, ending, ended in requests:
+        h.invoke(2, "write", 3, at_ms=sent)
+        h.op(2, ending, "write", 3, at_ms=ended)
+    h.ops.sort(key=lambda op: op.time)
+    assert ("slow-recovery" in types(h.judge(Progress(), max_recovery_s=0.3))) is is_slow
+
+
+def test_a_fault_that_began_before_anyone_asked_excuses_the_wait() -> None:
+    h = run([10], start=800, stop=1000, end=20)
+    h.nemesis("pause", {"fault": 1, "phase": "start", "targets": ["n1"]}, at_ms=1500)
+    h.invoke(2, "write", 3, at_ms=1600)
+    h.nemesis("pause", {"fault": 1, "phase": "stop", "targets": ["n1"]}, at_ms=2500)
+    h.ok(2, "write", 3, at_ms=2510)
+    assert types(h.judge(Progress(), max_recovery_s=0.3)) == []
 
 
 def test_the_quiet_period_is_no_time_to_recover_in() -> None:
@@ -55,7 +96,7 @@ def test_the_quiet_period_is_no_time_to_recover_in() -> None:
     h.invoke(1, "read", at_ms=1100)
     h.op(1, "fail", "read", at_ms=1400)
     h.phase("final", at_ms=12_000)
-    h.invoke(1, "read", at_ms=12_100)
+    h.invoke(1, "read", at_ms=12_000)
     h.ok(1, "read", 1, at_ms=12_200)
     result = h.judge(Progress(), max_recovery_s=0.6)
     assert (result.verdict, result.coverage["first_ok_ms"]) == ("valid", {"0": 600})

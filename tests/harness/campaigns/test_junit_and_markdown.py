@@ -88,6 +88,12 @@ def test_figures_add_up() -> None:
     assert total.bite_rate("pause") is None
 
 
+def test_recovery_leaves_out_time_without_requests() -> None:
+    row = {"fault": 3, "start_ns": 1, "stop_ns": 2, "first_ok_ms": 802.0}
+    measured = Result("valid", "availability", coverage={"faults": [row]})
+    assert recovery_s([measured, Result("valid", "progress", coverage={"idle_ms": {"3": 800.0}})]) == 0.002
+
+
 def test_recovery_counts_heals_that_left_nothing_in_force() -> None:
     def result(*rows: tuple[int, int, float | None]) -> list[Result]:
         faults = [{"start_ns": a, "stop_ns": b, "first_ok_ms": c} for a, b, c in rows]
