@@ -34,20 +34,43 @@ def last_line(path: Path) -> str:
 
 
 def last_error(path: Path, since: int = 0) -> str:
-    """Return the last log line after byte offset ``since`` that mentions an error, or else the log's last line.
+    """Return the log line after byte offset ``since`` that explains an exit, or else the log's last line.
 
-    Servers often log shutdown messages after the actual cause of their exit.
+    Servers often log shutdown messages, a dump or a request for a bug report after the actual cause.
     """
     try:
         with path.open("rb") as log:
-            log.seek(max(since, path.stat().st_size - ERRORS_BYTES))
-            lines = log.read().decode(errors="replace").splitlines()
+            log.seek(max(since, path.stat().st_size - DUMP_BYTES))
+            tail = log.read()
     except OSError:
         return ""
-    errors = [line.strip() for line in lines if ERROR.search(line)]
-    telling = [line for line in errors if len(ERROR.split(line)[-1].split()) >= TELLING_WORDS]
-    signals = [line.strip() for line in lines if FATAL_SIGNAL.search(line)]
-    return next(reversed(telling or errors or signals), "") or last_line(path)
+    return _announced_crash(_lines(tail)) or _last_mention(_lines(tail[-ERRORS_BYTES:])) or last_line(path)
+
+
+def _lines(tail: bytes) -> list[str]:
+    return [line.strip() for line in tail.decode(errors="replace").splitlines()]
+
+
+def _announced_crash(lines: list[str]) -> str:
+    """Return the last line that announces a crash, unless the program went on to log another error."""
+    for line in reversed(lines):
+        if CRASH.search(line) and _is_telling(line):
+            return line
+        if ERROR_LABEL.search(line) and _is_telling(line):
+            break
+    return ""
+
+
+def _last_mention(lines: list[str]) -> str:
+    """Return the last line that mentions an error or a fatal signal, preferably with a description."""
+    errors = [line for line in lines if ERROR.search(line) and not FOOTER.search(line)]
+    telling = list(filter(_is_telling, errors))
+    signals = list(filter(FATAL_SIGNAL.search, lines))
+    return next(reversed(telling or errors or signals), "")
+
+
+def _is_telling(line: str) -> bool:
+    return len(ERROR.split(line)[-1].split()) >= TELLING_WORDS
 
 
 def silent_s(log: Path) -> float:
@@ -83,13 +106,32 @@ def last_reason(log: Path) -> str:
 
 
 ERRORS_BYTES = 1 << 16
+DUMP_BYTES = 1 << 18
+"""how much a program may log after it has announced a crash; the search blocks the run, so this is not larger"""
 TELLING_WORDS = 3
 ERROR = re.compile(
     r"\b(?:error|fatal|panic|critical|severe|emerg(?:ency)?|exception)\b\W*|\b\w+(?:Error|Exception)\b:\s*",
     re.IGNORECASE,
 )
 """what programs write before the description of an error"""
-FATAL_SIGNAL = re.compile(r"Segmentation fault|\bSIG(?:SEGV|BUS|ILL|FPE|ABRT)\b|\bAssertion .* failed")
+ERROR_LABEL = re.compile(
+    r"\b(?:ERROR|CRITICAL|SEVERE|EMERG)\b|^(?:[Ee]rror|Exception)\b|"
+    r"(?i:(?:error|exception|critical|emerg|fatal|panic)[]:\"]|level=(?:error|fatal|panic))"
+)
+"""marks a line as an error, unlike a sentence that only has such a word"""
+CRASH = re.compile(
+    r"\b(?:PANIC|FATAL)[]: ]|\b(?i:panic|fatal|fatal error):|\bAssertion .* failed|"
+    r"Guru Meditation:|' is not true$"
+)
+"""announces a crash; the last two are a panic and a failed assertion of Redis"""
+FOOTER = re.compile(
+    r"^\W*(?:please\b.*\b(?:report|attach|submit)|suspect RAM error)|\bthis error (?:report|can also)",
+    re.IGNORECASE,
+)
+"""the advice with which a program ends every crash report"""
+FATAL_SIGNAL = re.compile(
+    r"Segmentation fault|\bSIG(?:SEGV|BUS|ILL|FPE|ABRT)\b|\bAssertion .* failed|crashed by signal"
+)
 TRAIL = re.compile(
     r"\s|[})\]]|Node\.js v\d|exit status \d|goroutine \d|created by |[\w./*()-]+\(\S*\)$|note: run with |"
     r"#\d+ +0x"
