@@ -273,7 +273,8 @@ def recovery_s(results: Sequence[Result]) -> float | None:
     """
     found = next((r for r in results if r.checker == "availability"), None)
     rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []
-    idle_ms = next((r.coverage.get("idle_ms", {}) for r in results if r.checker == "progress"), {})
+    progress = next((r for r in results if r.checker == "progress"), None)
+    idle_ms: dict[str, float] = progress.coverage.get("idle_ms", {}) if progress else {}
     worst: float | None = None
     for row in rows:
         if row.get("first_ok_ms") is None:

@@ -22,7 +22,7 @@ def reason(folder: Path, *lines: str) -> str:
     return last_error(folder / "log")
 
 
-@pytest.mark.parametrize("footer", [*FOOTERS, "A copy of the error was saved for later."])
+@pytest.mark.parametrize("footer", [*FOOTERS, "A copy of the error was saved for later."])  # data
 @pytest.mark.parametrize("crash", CRASHES)
 def test_an_announced_crash_is_found_before_a_long_dump(tmp_path: Path, crash: str, footer: str) -> None:
     assert reason(tmp_path, "ERROR: a peer is slow", crash, DUMP, footer) == crash
@@ -36,4 +36,4 @@ def test_a_footer_is_no_error(tmp_path: Path, cause: str, footer: str) -> None:
 
 @pytest.mark.parametrize("cause", ["ERROR cannot open the log", "OSError: no space is left"])
 def test_a_fatal_line_that_the_node_survived_is_not_the_reason(tmp_path: Path, cause: str) -> None:
-    assert reason(tmp_path, "FATAL: the role does not exist", cause, "FATAL: exiting") == cause
+    assert reason(tmp_path, "FATAL: the role does not exist", cause, "FATAL: exiting") == cause  # data
