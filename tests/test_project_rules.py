@@ -76,6 +76,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "time.monotonic_ns": ("harness/live", "checkers", "nodes/clock.py"),
     "time.perf_counter": ("harness/running/run.py", "harness/checking", "harness/cli", "checkers"),
     "time.sleep": (
+        "harness/gating/real/builds.py",
         "harness/live",
         "nodes/replica.py",
         "nodes/daemon.py",
