@@ -80,8 +80,19 @@ class _Results(msgspec.Struct):
     summary: _Summary = msgspec.field(default_factory=_Summary)
 
 
+WORST_UNANSWERED = "worst_unanswered"
+"""the share of unserved requests for the type that has most, among those with ``REQUESTS_MIN``"""
+REQUESTS_MIN = 10
+
+
+class _Requests(msgspec.Struct):
+    invoke: int = 0
+    answered: int = 0
+
+
 class _Stats(msgspec.Struct):
     ok_ppm: int | None = None
+    by_f: dict[str, _Requests] = {}
     latency_ms: dict[str, float] = {}
 
 
@@ -175,6 +186,10 @@ def figures_of(folder: Path, entry: Entry) -> dict[str, float]:
                     found[f"latency_{name}"] = stats.latency_ms[name] / 1000
             if stats.ok_ppm is not None:
                 found["unanswered"] = 1 - stats.ok_ppm / PPM
+            shares = (
+                1 - one.answered / one.invoke for one in stats.by_f.values() if one.invoke >= REQUESTS_MIN
+            )
+            found[WORST_UNANSWERED] = max(shares, default=None)
         if "availability" in coverage:
             gap_ms = msgspec.json.decode(coverage["availability"], type=_Availability).longest_gap_ms
             found["gap"] = None if gap_ms is None else gap_ms / 1000

@@ -11,6 +11,7 @@ from harness.comparing.comparison import SURE
 from harness.comparing.comparison import Answer as Result
 from harness.comparing.metrics import METRICS, WIDE_TOLERANCE
 from harness.comparing.sequential import LOOKS, look
+from harness.comparing.sides import WORST_UNANSWERED
 from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.performance import FLOORS, HEADINGS, table_row
@@ -23,7 +24,9 @@ from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
 
 DECIDING = ("cpu", "bytes", "packets", "messages", "syncs", "latency_p50", "unanswered")
-TOLERANCES = {"latency_p50": 100 * WIDE_TOLERANCE}
+SOURCES = {"unanswered": WORST_UNANSWERED}
+"""metrics that come from another figure; served reads must not hide rejected writes"""
+TOLERANCES = dict.fromkeys(("latency_p50", "unanswered"), 100 * WIDE_TOLERANCE)
 """percentages that differ from those of simulated runs"""
 LEVEL = SURE / 6
 """A system has packets or messages, so six metrics share the significance level. Ten pairs can reach it."""
@@ -84,8 +87,9 @@ def _results(pairs: Pairs, names: Iterable[str], tolerances: Mapping[str, float]
     """Compare those of the metrics that were measured in both versions."""
     found = []
     for name in names:
-        measured = (pair for pair in pairs if all(name in run.figures for run in pair))
-        if values := [(base.figures[name], change.figures[name]) for base, change in measured]:
+        source = SOURCES.get(name, name)
+        measured = (pair for pair in pairs if all(source in run.figures for run in pair))
+        if values := [(base.figures[source], change.figures[source]) for base, change in measured]:
             metric = replace(METRICS[name], least=FLOORS.get(name, METRICS[name].least))
             found.append(look(metric, values, metric.allowed(tolerances), LEVEL, last=False))
     return found

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.campaigns.journal_entry import Bite
+from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Inquiry
@@ -327,9 +328,9 @@ def compared(metric, factors, most=math.inf, **tolerances):
 
     def script(name):
         figures = dict.fromkeys(
-            ("cpu", "bytes", "latency_p50", "latency_p99", "unanswered"), 5.0 * next(loads)
+            ("cpu", "bytes", "latency_p50", "latency_p99", WORST_UNANSWERED), 5.0 * next(loads)
         )
-        figures[metric] *= next(factors) if name == "change" else 1
+        figures[costs.SOURCES.get(metric, metric)] *= next(factors) if name == "change" else 1
         return {"figures": figures}
 
     return costs.answer(inquiry(0), bench_of(script, most=most), tolerances)
