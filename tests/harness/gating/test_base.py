@@ -13,6 +13,7 @@ from harness.gating import acceptance, base_checks, deployment
 from harness.gating.answers import Answer
 from harness.gating.change import Change
 from harness.gating.decision import CHECKED, NOTICED, SLOWER, Decision
+from harness.gating.floor import Floor
 from harness.gating.gate import Gate, affected
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning import versions
@@ -218,7 +219,7 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
         with (tmp_path / file).open("a") as source:
             source.write("REMOVED = 1\n")
     change = Change(ROOT, tmp_path)
-    gate = Gate(change, "", 1, 1, 1, {}, False, Store(tmp_path), tmp_path, print)
+    gate = Gate(change, "", Floor(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
