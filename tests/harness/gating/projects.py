@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +16,8 @@ from harness.gating import correctness, deployment, performance
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.mutation import selection
 from harness.hunting.scheduler import Bounds
+from harness.planning import requirements
+from splitbrain_loader.names import ROOT
 
 CORRECT = PROTOCOL.replace("sync=False", "sync=True")
 REFACTORED = CORRECT.replace("self.writes += 1", "self.writes = self.writes + 1")
@@ -24,6 +27,14 @@ def git(directory, *arguments):
     identity = ("-c", "user.name=test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
     command = ["git", "-C", str(directory), *identity, *arguments]
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+
+
+def copy_requirements(base):
+    """Give a base that has only some of our packages the working tree's requirements, which are then no change."""
+    for name in git(ROOT, "ls-files").splitlines():
+        if requirements.is_list(ROOT / name):
+            (base / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, base / name)
 
 
 class Project:

@@ -24,7 +24,7 @@ from harness.storage.store import Store
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
 from tests.harness.gating import projects
-from tests.harness.gating.projects import CORRECT, REFACTORED, end_hunts_after, git
+from tests.harness.gating.projects import CORRECT, REFACTORED, copy_requirements, end_hunts_after, git
 from tests.harness.planning.user_files import with_checks
 from tests.text import mentions
 
@@ -218,6 +218,7 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
     for file in ("nodes/tcp/seal.py", "checkers/liveness/startup.py"):
         with (tmp_path / file).open("a") as source:
             source.write("REMOVED = 1\n")
+    copy_requirements(tmp_path)
     change = Change(ROOT, tmp_path)
     gate = Gate(change, "", Floor(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}

@@ -22,7 +22,7 @@ from harness.gating.change import Change
 from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
 from harness.hunting import execute_short_runs
-from harness.planning import requirements, versions
+from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from nodes.systems import SYSTEMS
@@ -31,6 +31,7 @@ from tests.command_line import refused
 from tests.harness.gating.projects import (
     CORRECT,
     REFACTORED,
+    copy_requirements,
     end_hunts_after,
     git,
     only_the_hunt,
@@ -241,10 +242,7 @@ def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
 def test_our_protocols_are_chosen_by_what_they_import(tmp_path, file, simulated, as_processes):
     for package in ("nodes", "fleet", "splitbrain_io", "splitbrain_loader"):
         shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in git(ROOT, "ls-files").splitlines():
-        if requirements.is_list(ROOT / name):
-            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, tmp_path / name)
+    copy_requirements(tmp_path)
     with (tmp_path / file).open("a") as source:
         source.write("REMOVED = 1\n")
     found = list(affected(Change(ROOT, tmp_path), [RunSpec(system=name) for name in SYSTEMS]))
