@@ -74,7 +74,7 @@ def test_each_version_is_built_once_outside_the_working_tree(project, tmp_path_f
 @pytest.mark.parametrize(
     ("name", "is_skipped"),
     [
-        ("docs/guide.md", True),
+        ("api/README.md", True),
         (".github/workflows/ci.yml", True),
         ("splitbrain-accepted.txt", True),
         ("web/src/app.js", True),
