@@ -67,6 +67,16 @@ class Fault(msgspec.Struct):
     bit = took_effect  # the name up to 0.4.0
 
     @property
+    def acted(self) -> bool:
+        """Whether the fault did something to its targets, even if it does not count as having taken effect."""
+        return self.took_effect or self.evidence.get("acted") is True
+
+    @property
+    def is_observable(self) -> bool:
+        """False if nothing at the node could confirm the fault's effect, so that ``took_effect`` is only a claim."""
+        return self.evidence.get("observable") is not False
+
+    @property
     def idle(self) -> str:
         """The recorded reason why the fault had no effect, or an empty string."""
         evidence = self.evidence
@@ -78,9 +88,8 @@ class Fault(msgspec.Struct):
         effect) and ``idle`` (why it had none). If no other fields exist, ``evidence`` is returned unchanged.
         """
         evidence = self.evidence
-        return {
-            name: seen for name, seen in evidence.items() if name not in ("bit", "idle", "silent")
-        } or evidence
+        summary = ("bit", "idle", "silent", "acted", "observable")
+        return {name: seen for name, seen in evidence.items() if name not in summary} or evidence
 
     @property
     def targets(self) -> list[str]:

@@ -1,7 +1,7 @@
 """Code shared by the ``kill`` and ``power-loss`` faults, which crash nodes and later restart them.
 
 To confirm the crash, each node's start count and exit status are recorded before the fault and before the restart.
-Nodes that were already down are skipped and recorded as such.
+Nodes that were already down are recorded as such.
 """
 
 from __future__ import annotations
@@ -23,10 +23,11 @@ from nemeses.family import (
     Slot,
     each,
     linger,
+    not_felt,
     on_new_leader,
 )
 from nemeses.fault import Fault, Target
-from nemeses.phrases import of_nodes
+from nemeses.phrases import listing, of_nodes
 from nemeses.port import NodeState, ProcessPort
 from nemeses.targets import resolve
 
@@ -34,10 +35,17 @@ Strike = Callable[[Any, str], Awaitable[None]]
 """(port, node) -> brings the node down. The port has the interfaces that the fault uses"""
 NEEDS = (LIFE, STABILITY)
 """a kill has an observable effect only on a node that no other fault has brought down (``Family.needs``)"""
+NO_FILES = (
+    "{} had written nothing in the data directory, so the power loss was only a kill; keep files in "
+    "$SPLITBRAIN_DATA, or use `kill` for a node without any"
+)
 
 
-def crashing(strike: Strike) -> Applied:
-    """Return a fault context manager that crashes each target with ``strike(port, node)`` and restarts it on exit."""
+def crashing(strike: Strike, *, needs_files: bool = False) -> Applied:
+    """Return a fault context manager that crashes each target with ``strike(port, node)`` and restarts it on exit.
+
+    With ``needs_files``, the fault takes effect only on a node that has written to its data directory.
+    """
 
     @asynccontextmanager
     async def applied(fault: Fault, port: ProcessPort, stream: Draws) -> AsyncIterator[Effect]:
@@ -45,16 +53,22 @@ def crashing(strike: Strike) -> Applied:
         before = chosen.states
         effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail})
         since = port.now()
+        to_start = restarted(fault, chosen.nodes, before)
         try:
             await each(port, [n for n in chosen.nodes if before[n].up], partial(strike, port))
+            # Keep the others down too, even if the fault that stopped them ends first.
+            await each(port, [n for n in to_start if not before[n].up], port.kill)
             yield effect
             await linger(fault, port, since)
             after = await port.observe()
             nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
             kept_down = fault.permanent and not any(after[n].up for n in chosen.nodes)
             effect.evidence = {"nodes": nodes, "bit": kept_down or any(map(died, nodes.values()))}
+            dead = [n for n in chosen.nodes if died(nodes[n])]
+            if needs_files and dead and not any(after[n].has_written for n in dead):
+                effect.evidence = not_felt(effect.evidence, NO_FILES.format(listing(dead)))
         finally:
-            await each(port, restarted(fault, chosen.nodes, before), port.start)
+            await each(port, to_start, port.start)
 
     return applied
 
@@ -97,6 +111,8 @@ def observed(evidence: dict[str, Any]) -> str:
         lost = node.get("lost_bytes", 0)
         ended = _ended(node.get("exit_status"))
         parts.append(f"{name} went down{ended}" + (f", {lost:,} unsynced bytes lost" if lost else ""))
+        if node.get("up") is True:
+            parts[-1] += ", but was running again before the fault ended"
     return "; ".join(parts)
 
 

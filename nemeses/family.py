@@ -53,6 +53,14 @@ class Effect(msgspec.Struct):
     evidence: dict[str, Any] = {}
 
 
+def not_felt(evidence: dict[str, Any], why: str) -> dict[str, Any]:
+    """Return the evidence of a fault that does not count, although it may have acted on its targets.
+
+    For example, a power loss still kills a node that has no files. ``why`` includes the likely remedy.
+    """
+    return {**evidence, "bit": False, "idle": why, **({"acted": True} if evidence.get("bit") else {})}
+
+
 class Parameter(msgspec.Struct, frozen=True):
     """A parameter of a fault variant, such as a delay or a loss rate.
 
@@ -231,6 +239,9 @@ class Family(msgspec.Struct, frozen=True):
     """the interfaces (nemeses/port.py) through which its faults act. If it names none, no environment rejects it"""
     is_timed: bool = True
     """whether its faults last for a time that a name can state, as in ``kill:30s``"""
+    evidence: str = ""
+    """what must be observed at a node for one of its faults to take effect, as in "a message was dropped". Without
+    this, its faults count as they claim, and are labelled as not observable"""
 
     def interfaces(self, shape: Shape | None) -> tuple[Interface, ...]:
         """Return the interfaces that one of its variants uses."""

@@ -9,11 +9,9 @@ In a cluster of three or more nodes, at least two have no permanent fault.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Target
-from nemeses.port import FaultPort
 from nemeses.types.kill import NEVER_STARTS
 
 HALF_CONNECTED = ("one-way", "partial")
@@ -101,45 +99,3 @@ def successive_deaths(
             replacement_ms if stream.below(3) else stream.between(replacement_ms // 4, replacement_ms)
         )
     return found
-
-
-SETTINGS = frozenset({"pause", "set_clock", "set_disk", "limit_cpu", "limit_memory", "lie"})
-"""primitives of ``FaultPort`` that set the state of one node, which a later call could undo"""
-HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup", "deliver_replies", "plug", "recreate"}
-
-
-class GuardedPort:
-    """The ``FaultPort`` of one fault in a run with permanent faults. It ignores calls that would heal those.
-
-    ``fixed`` holds the (primitive, node) pairs that permanent faults have set; all faults of a run share it.
-    """
-
-    def __init__(self, port: FaultPort, fixed: set[tuple[str, str]]) -> None:
-        self._port = port
-        self._fixed = fixed
-        self._set: set[tuple[str, str]] = set()
-        self._permanent = False
-
-    def make_permanent(self) -> None:
-        """Keep what was injected through this port so far: from now on it heals nothing."""
-        self._permanent = True
-        self._fixed |= self._set
-        # A restart would end a pause.
-        self._fixed |= {("start", node) for name, node in self._set if name == "pause"}
-
-    def __getattr__(self, name: str) -> Any:
-        primitive = getattr(self._port, name)
-        if name not in HEALING:
-            return primitive
-
-        async def guarded(*args: Any, **kwargs: Any) -> Any:
-            setting = (
-                (name, args[0] if args else kwargs["node"]) if name in SETTINGS or name == "start" else None
-            )
-            if self._permanent or setting in self._fixed:
-                return [] if name == "regroup" else None
-            if setting is not None:
-                self._set.add(setting)
-            return await primitive(*args, **kwargs)
-
-        return guarded

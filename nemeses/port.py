@@ -127,6 +127,13 @@ class NodeState(msgspec.Struct):
     """whether a real node has started but is not ready yet, or has crashed and is about to be restarted"""
     core: tuple[str, ...] = ()
     """the voters as the node last reported them, if the system chooses a few of its members to hold the log"""
+    clock_reads: int | None = None
+    """a count that grows while the process that serves requests reads a shifted clock. None for a protocol, whose
+    every step reads the clock, and if ``is_clock_observable`` is false"""
+    is_clock_observable: bool = True
+    """false if nothing can tell whether the node has read its shifted clock"""
+    has_written: bool = True
+    """false if a program that could keep its files anywhere has changed nothing in its data directory so far"""
 
 
 class BasePort(Protocol):

@@ -25,6 +25,8 @@ from checkers.result import Anomaly, Result, Verdict
 EFFECTIVE, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"
 OUTCOMES = (EFFECTIVE, MISSED, HIDDEN, UNFIRED, UNHEALED)
+UNOBSERVABLE = "unobservable"
+"""counts those of the effective faults whose effect is only claimed"""
 _WORDS = {
     MISSED: "had no effect",
     HIDDEN: "masked by other faults",
@@ -61,9 +63,9 @@ def outcome(fault: Fault) -> str:
 def outcomes(found: Sequence[Fault]) -> list[str]:
     """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
-    effective = [fault for fault, what in zip(found, each, strict=True) if what == EFFECTIVE]
+    effective = [fault for fault in found if fault.acted]
     return [
-        HIDDEN if what == MISSED and hidden(fault, effective) else what
+        HIDDEN if what == MISSED and not fault.acted and hidden(fault, effective) else what
         for fault, what in zip(found, each, strict=True)
     ]
 
@@ -113,6 +115,8 @@ class FaultEffect:
             row = counts.setdefault(fault.family, dict.fromkeys(OUTCOMES, 0))
             row[what] += 1
             shapes.setdefault(fault.kind, dict.fromkeys(OUTCOMES, 0))[what] += 1
+            if what == EFFECTIVE and not fault.is_observable:
+                row[UNOBSERVABLE] = row.get(UNOBSERVABLE, 0) + 1
             if what == MISSED:
                 missed.append(_explain(fault))
                 last[fault.family] = fault
@@ -158,7 +162,8 @@ def _complaints(
     applied = row[EFFECTIVE] + row[MISSED]
     idle = "" if last is None else last.idle
     # A longer fault cannot help if the nodes do not talk to each other at all.
-    remedy = REMEDY if family in ON_LINKS and last is not None and not last.evidence.get("silent") else ""
+    is_too_short = family in ON_LINKS and last is not None and not (last.evidence.get("silent") or last.acted)
+    remedy = REMEDY if is_too_short else ""
     if family in planned and not row[EFFECTIVE]:
         rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
         rest = (
@@ -167,7 +172,9 @@ def _complaints(
         )
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] - (expected if row[EFFECTIVE] else 0) > row[EFFECTIVE]:
-        return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{remedy}"]
+        return [
+            f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{idle and f': {idle}'}{remedy}"
+        ]
     return []
 
 
@@ -194,6 +201,7 @@ def _explain(fault: Fault) -> Anomaly:
         "did-not-bite",
         [fault.start.index, ended.index],
         explanation=f"{fault.describe()} was active from {seconds(fault.start.time)} to {seconds(ended.time)}, "
-        f"but had no observable effect on its targets (evidence: {shown})",
+        + (f"but {fault.idle}" if fault.acted else "but had no observable effect on its targets")
+        + f" (evidence: {shown})",
         data={"fault": fault.number, "family": fault.family},
     )

@@ -28,6 +28,8 @@ class Bite(msgspec.Struct, metaclass=RenamedKeywords):
     effective: int = msgspec.field(default=0, name="bit")
     ineffective: int = msgspec.field(default=0, name="did_not_bite")
     unfired: int = 0
+    unobservable: int = 0
+    """those of the effective faults whose effect was assumed"""
 
     bit = property(lambda self: self.effective)  # released names
     did_not_bite = property(lambda self: self.ineffective)
@@ -224,6 +226,7 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
             into.effective += counts.effective
             into.ineffective += counts.ineffective
             into.unfired += counts.unfired
+            into.unobservable += counts.unobservable
     total.bite = {family: bite[family] for family in sorted(bite)}
     total.ok_fraction = round(total.ok / total.operations, 6) if total.operations else 0.0
     total.elapsed_s = round(total.elapsed_s, 3)

@@ -89,6 +89,8 @@ def bite_text(total: Figures) -> str:
         parts.append(
             f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none injected"
         )
+        if counts.unobservable:
+            parts[-1] += " (assumed: not observable)"
     return ", ".join(parts)
 
 

@@ -47,6 +47,7 @@ def fault(name: str) -> Explanation:
     ]
     return [
         f"{family.doc[:1].upper()}{family.doc[1:].removesuffix('.')}. {family.details}" if family.doc else "",
+        f"It takes effect if {family.evidence}." if family.evidence else "Its effect is not observable.",
         f"Environments: {_names(fault_support.environments(family, shapes))}.",
         Table(("Variant", "Effect", "Targets", "Parameters", "Conditions"), variants),
         Table(("Parameter", "Meaning", "Values"), _parameters(shapes)),

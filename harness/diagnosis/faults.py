@@ -39,7 +39,7 @@ PAUSE_MIN_NS = 500_000_000
 """if clients pause this long after a fault, the next response does not show when the system recovered"""
 _OUTCOMES = {
     "bit": "took effect",
-    "did not bite": "no effect",
+    "did not bite": "not felt",
     "unfired": "not injected",
     "unhealed": "not healed",
 }
@@ -88,6 +88,10 @@ class Fault(msgspec.Struct):
     """The (sender, receiver) of each link that a step of a script cut."""
     is_idle: bool = False
     """True if the fault's evidence says that it had no effect."""
+    why_not_felt: str = ""
+    """The recorded reason why the fault does not count, if there is one."""
+    is_observable: bool = True
+    """False if nothing at the node could confirm the effect."""
 
     @property
     def what(self) -> str:
@@ -106,6 +110,8 @@ class Fault(msgspec.Struct):
     @property
     def outcome(self) -> str:
         """Return ``bite`` in the report's wording, such as ``took effect``."""
+        if self.bite == "bit" and not self.is_observable:
+            return "not observable"
         return _OUTCOMES.get(self.bite, self.bite)
 
     @property
@@ -193,6 +199,8 @@ def _fault(
         seen = _why_not_injected(fault, case)
     if fault.stop or fault.kept:
         seen = _observed(wording, evidence)
+    if fault.acted and not fault.took_effect:
+        seen += f"; but {fault.idle}"
     if isinstance(failed := evidence.get("failed_requests"), int):
         seen += f"; {prose.count(failed, 'client request')} failed meanwhile"
     if fault.start and fault.kept and not fault.stop and evidence.keys() & {"refused", "altered"}:
@@ -230,12 +238,14 @@ def _fault(
         },
         crashed=[n for n in fault.targets if LIFE in fault.takes or died(mapping(effects.get(n)))],
         sides=fault.sides,
-        is_idle=evidence.get("bit") is False,
+        is_idle=evidence.get("bit") is False and not fault.acted,
+        why_not_felt=fault.idle if outcome == checkers.runs.fault_effect.MISSED else "",
+        is_observable=fault.is_observable,
     )
     strikes = evidence.get("strikes")
     if not evidence and "nth" in fault.detail and "point" not in fault.detail:
         found.phrase = Phrase("a trap", "was", f"armed, but its strikes were not recorded: {found.what}")
-    elif evidence and not fault.took_effect:
+    elif evidence and not fault.acted:
         if not (found.lost_writes or any(mapping(effect).get("paused") for effect in effects.values())):
             found.phrase = Phrase("no effect", "was", f'observed from the fault "{found.what}"')
     elif not evidence and found.phrase.subject.startswith(("messages ", "some replies")):

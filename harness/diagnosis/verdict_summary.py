@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -83,4 +83,14 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     named = f" ({prose.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if kinds else ""
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = f"; {hidden} {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
-    return f"{head}. {kinds.total()} of {prose.count(len(faults), 'fault')} took effect{named}{behind}."
+    counted = f"{kinds.total()} of {prose.count(len(faults), 'fault')} took effect{named}{behind}"
+    return " ".join([f"{head}. {counted}.", *_reservations(faults)])
+
+
+def _reservations(faults: Sequence[Fault]) -> Iterator[str]:
+    """Yield a sentence about the faults that were not felt for a known reason, and one about unobservable ones."""
+    if unfelt := [fault for fault in faults if fault.why_not_felt]:
+        last = unfelt[-1]
+        yield f"A {last.family} fault was not felt: {last.why_not_felt}."
+    if claimed := sorted({one.family for one in faults if one.bite == "bit" and not one.is_observable}):
+        yield f"The effect of {prose.listing(claimed)} is not observable at the nodes, and was assumed."

@@ -804,6 +804,9 @@ class LiveCluster(LiveRuntime):
             asleep=runner.name in self._roster.asleep,
             starting=not member.initialised if runner.up else self._is_about_to_start(member),
         )
+        if runner.fake_clock is not None:
+            observed.clock_reads = runner.fake_clock.reads()
+            observed.is_clock_observable = observed.clock_reads is not None
         member.machine.fill(observed)
         await runner.observe_disk(observed)
         return observed

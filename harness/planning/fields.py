@@ -17,6 +17,7 @@ from harness.planning.flags import FLAGS, HUNT_FLAGS, Argument, arguments, comma
 from harness.planning.promises import default_workload, with_fitting_workload
 from harness.planning.random_settings import room_s
 from harness.planning.spec import RunSpec, known
+from harness.planning.stated_durations import schedule_s
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import lacks_upgrade, with_upgrade
@@ -63,6 +64,8 @@ class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
     """Drivers and Compose files get their own workload, pace and environment."""
     fits_long_fault: bool = True
     """``time_limit`` leaves room for a fault that outlasts the allowance, if the system's groups call for one."""
+    fits_schedule: bool = True
+    """``time_limit`` lasts until the last of the listed ``faults`` has ended."""
     implies_upgrade: bool = True
     """``upgrade_from`` adds the fault ``upgrade``."""
     fits_recovery: bool = False
@@ -81,7 +84,12 @@ CAMPAIGN = EntryPoint(chooses_env=False, fits_long_fault=False)
 EXPECTED_FAILURE = replace(CAMPAIGN, fits_workload=False)
 """a campaign's runs with ``expect: invalid``. The failure may be the very one that an unfitting workload shows"""
 EXACT = EntryPoint(
-    chooses_env=False, fits_workload=False, fits_pace=False, fits_long_fault=False, implies_upgrade=False
+    chooses_env=False,
+    fits_workload=False,
+    fits_pace=False,
+    fits_long_fault=False,
+    fits_schedule=False,
+    implies_upgrade=False,
 )
 """``splitbrain test --exact``: only the defaults of ``RunSpec``"""
 
@@ -117,6 +125,8 @@ def resolve_with_system(
         spec = with_fitting_workload(spec, stated, sut)
     if entry.fits_recovery and has_open_length and spec.recovery_s is not None:
         spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, spec.recovery_s))
+    if entry.fits_schedule and has_open_length:
+        spec.time_limit = max(spec.time_limit, schedule_s(spec.faults))
     return (with_upgrade(spec) if entry.implies_upgrade else spec), sut
 
 

@@ -1,8 +1,9 @@
-"""Makes room in a run for the faults whose name has a duration, such as ``kill:redis:30s``."""
+"""Makes room in a run for listed faults, and for those whose name has a duration, such as ``kill:redis:30s``."""
 
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -12,10 +13,16 @@ from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import durations
 from nemeses.aiming import aim
+from nemeses.fault import Fault
 
 FAULTY_PERCENT = 60
 """With ``heal: quorum``, the share of the main phase in which faults start and heal; the rest is calm."""
 TIME_LIMIT_MAX_S = 86_400
+
+
+def schedule_s(faults: Sequence[Fault]) -> float:
+    """Return the time limit with which clients meet each of these faults for its whole length."""
+    return min(TIME_LIMIT_MAX_S, max((fault.stop_ms for fault in faults), default=0) / 1000)
 
 
 def with_room(spec: RunSpec, sut: SystemUnderTest) -> RunSpec:

@@ -53,7 +53,7 @@ def _rests_on_undurable_reads(result: Result, record: Record) -> bool:
 
 def _loses_unsynced(fault: Fault) -> bool:
     is_power_loss = POWER_LOSS in (fault.family, fault.detail.get("how"))
-    return is_power_loss or (fault.kind in NEED_SYNCS and fault.took_effect)
+    return is_power_loss or (fault.kind in NEED_SYNCS and fault.acted)
 
 
 def _assuming(anomaly: Anomaly, text: str) -> Anomaly:

@@ -23,9 +23,9 @@ from harness.running.recovery_wait import is_written
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points
-from nemeses.family import LIFE, NEW_LEADER, Family
+from nemeses.family import LIFE, NEW_LEADER, REACHABLE, Family, not_felt
 from nemeses.fault import Fault, Trigger
-from nemeses.permanent import GuardedPort
+from nemeses.overlap import Claims, FaultView
 from nemeses.phrases import duration, listing
 from nemeses.port import FaultPort
 from nemeses.schedule import Schedule
@@ -41,6 +41,7 @@ CALM_NS_MAX = 2_000 * MS
 """Nodes that were ready late then get half of the planned time between the faults, up to this."""
 SERVING_NS = 500 * MS
 """how long a cluster that serves again is left alone, so that the next fault has writes to lose"""
+TOO_LATE = "it began after the last request; increase `time_limit` (--time-limit)"
 
 
 class AwaitedCalls(NamedTuple):
@@ -140,12 +141,13 @@ class NemesisDriver:
         self._triggers = triggers
         self._watch = watch
         self._origin_ns = 0
-        self._guarded = any(fault.permanent for fault in schedule.faults)
-        self._fixed: set[tuple[str, str]] = set()
+        self._claims = Claims(port.up)
+        self.has_clients = True
+        """false once the clients have sent their last request before the final reads"""
         self._ended: set[int] = set()
         """the numbers of the faults that are over"""
         self._awaits_nodes = True
-        self._awaited = None if self._guarded else awaited
+        self._awaited = None if any(fault.permanent for fault in schedule.faults) else awaited
         self._why_stuck = ""
         """once a fault has waited in vain for service: for what, and how long"""
 
@@ -291,11 +293,12 @@ class NemesisDriver:
         """Apply a fault, and heal it at ``stop_ns(time at which it took hold)``. Record both."""
         family = self._families[fault.family]
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
-        guard = GuardedPort(self._port, self._fixed)
-        async with applied(cast("FaultPort", guard) if self._guarded else self._port) as effect:
+        view = FaultView(self._port, self._claims)
+        is_late = not self.has_clients
+        async with applied(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
             if fault.permanent:
-                guard.make_permanent()
+                view.make_permanent()
                 for node in targets if LIFE in takes else ():
                     await self._port.keep_down(node)
             value = {
@@ -310,7 +313,14 @@ class NemesisDriver:
             begun = self._runtime.now()
             start = self._note(fault, value | ({"since": since} if since < begun else {}))
             await self._watch.sleep_until(self._runtime, stop_ns(begun))
-        evidence = self._with_failures(effect.evidence, start)
+        await view.close()
+        evidence = effect.evidence
+        if family.needs == REACHABLE:
+            evidence = self._with_failures(evidence, start)
+        if is_late:
+            evidence = not_felt(evidence, TOO_LATE)
+        elif not family.evidence:
+            evidence = {**evidence, "observable": False}
         phase = KEPT if fault.permanent else "stop"
         self._note(fault, {"fault": number, "phase": phase, "targets": targets, "evidence": evidence})
 

@@ -163,6 +163,7 @@ FAMILY = Family(
     needs=(*REACHABLE, STABILITY, HONESTY),
     uses=(ByzantinePort,),
     words=Words(_phrase, _observed, rank=10),
+    evidence="the node altered, withheld or ignored a message",
     details="The same nodes stay Byzantine for the whole run, and the run's `liars` field sets how many there "
     "are. They collude to deceive the same half of the other nodes and clients.",
 )

@@ -34,6 +34,10 @@ OFFSET_MS_MAX = 300_000
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
 RATE_PPM_MAX = 900_000
+UNREAD = (
+    "the process that serves requests on {} did not read the shifted clock; if it uses the wall clock, raise the "
+    "rate, or check that it is dynamically linked, not written in Go, and started with its environment intact"
+)
 
 
 def _rate(stream: Draws) -> int:
@@ -74,17 +78,21 @@ async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator
         await linger(fault, port, since)
         after = await port.observe()
         nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
-        effect.evidence = {
-            "nodes": nodes,
-            "bit": any(_moved(node, offset_ns=offset_ns, rate_ppm=rate_ppm) for node in nodes.values()),
-        }
+        shifted = [n for n in chosen.nodes if _moved(nodes[n], offset_ns=offset_ns, rate_ppm=rate_ppm)]
+        effect.evidence = {"nodes": nodes, "bit": any(nodes[n].get("read", True) for n in shifted)}
+        if shifted and not effect.evidence["bit"]:
+            effect.evidence["idle"] = UNREAD.format(listing(shifted))
+        if not all(after[n].is_clock_observable for n in chosen.nodes):
+            effect.evidence["observable"] = False
     finally:
         await each(port, set_on, lambda node: port.set_clock(node, 0, 0))
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:
     """Return a node's clock offset and drift before and during the fault, as evidence of its effect."""
+    reads = after.clock_reads
     return {
+        **({} if reads is None else {"read": reads > (before.clock_reads or 0)}),
         "offset_ns": after.clock_offset_ns,
         "rate_ppm": after.clock_rate_ppm,
         "offset_ns_before": before.clock_offset_ns,
@@ -117,6 +125,8 @@ def _observed(evidence: dict[str, Any]) -> str:
         shifted = [f"moved by {duration(moved)}"] if moved else []
         shifted += [f"ran {rate:,} ppm faster" if rate > 0 else f"ran {-rate:,} ppm slower"] if rate else []
         parts.append(f"{name}'s clock {' and '.join(shifted) or 'was unchanged'}")
+        if shifted and state.get("read") is False:
+            parts[-1] = f"{name} did not read the shifted clock"
     return "; ".join(parts)
 
 
@@ -171,6 +181,7 @@ FAMILY = Family(
     uses=(ClockPort,),
     words=Words(_phrase, _observed, rank=70),
     shrinking=Shrinking(works=lambda _: True),
+    evidence="the process that serves requests read the shifted clock",
     details="Generated drifts keep within a protocol's `drift_ppm`. Third-party systems and Maelstrom nodes must "
     "work with libfaketime. In containers, a third-party system also needs the `clock` hook.",
 )

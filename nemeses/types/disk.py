@@ -231,6 +231,7 @@ FAMILY = Family(
     needs=REACHABLE,
     uses=(DiskPort,),
     words=Words(_phrase, _observed, rank=30),
+    evidence="a write or a sync failed, syncs became slower, or the node restarted on damaged data",
     details="A node that exits on an I/O error is restarted when the fault ends. So is every third-party node "
     "that had an error, as it may reject requests until then. Its failed syncs work as in Linux: the pages count as "
     "clean, each open descriptor gets the error once, and the data stays in the cache until a reboot. A node that "

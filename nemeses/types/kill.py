@@ -48,5 +48,6 @@ FAMILY = Family(
     needs=NEEDS,
     uses=(ProcessPort,),
     words=Words(_phrase, observed, rank=50),
+    evidence="a running node exited",
     details="A node gets SIGKILL, and stays down until the fault ends. Even unsynced writes survive.",
 )

@@ -191,6 +191,7 @@ FAMILY = Family(
     uses=(TrafficPort,),
     words=Words(_phrase, counted("altered", "affected"), "delayed, lost and corrupted messages", rank=80),
     shrinking=Shrinking(parts=_on_one_link, works=_works),
+    evidence="a message was lost, delayed or otherwise altered",
     details="The fault affects all links to and from its targets, and overlapping faults add up. For a "
     "third-party system, link faults require `/dev/net/tun`, and root unless it runs in containers.",
 )

@@ -209,6 +209,7 @@ FAMILY = Family(
     needs=REACHABLE,
     uses=(ReplyPort,),
     words=Words(_phrase, _observed, rank=70),
+    evidence="a reply was dropped",
     details=(
         "With a third-party system the connection is reset. With a protocol or a Maelstrom node the request times "
         "out, and a reply is a message with `in_reply_to`, which protocols send only to clients. "

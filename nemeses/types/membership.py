@@ -140,6 +140,7 @@ FAMILY = Family(
     uses=(MembershipPort,),
     words=Words(_phrase, _observed, rank=60),
     shrinking=Shrinking(pinned=_pinned),
+    evidence="a node saw the membership change",
     details="Nodes are added and removed one at a time, and every attempt is recorded. Healing restores the "
     "cluster's size, but not necessarily its original members. A fault starts only after the previous one has "
     "healed, and is skipped if its time has passed by then. The system must define membership requests.",

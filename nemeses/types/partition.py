@@ -375,6 +375,7 @@ FAMILY = Family(
     uses=(NetworkPort,),
     words=Words(_phrase, counted("refused", "blocked"), "partitions", rank=40),
     shrinking=Shrinking(pinned=_pinned, parts=on_one_link),
-    details="The targets form one side of the partition. A partition takes effect if it drops a message. For a "
-    "third-party system, partitions require root unless it runs in containers.",
+    evidence="a message was dropped",
+    details="The targets form one side of the partition. For a third-party system, partitions require root unless "
+    "it runs in containers.",
 )

@@ -92,6 +92,6 @@ FAMILY = Family(
     words=Words(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "paused"), _observed, rank=60
     ),
-    details="Nodes get SIGSTOP, and are resumed when the fault ends. A pause takes effect if it delays "
-    "messages to the node, if another node becomes leader, or if a Compose service sends packets on resuming.",
+    evidence="messages to the node waited, another node became leader, or a Compose service sent packets on resuming",
+    details="Nodes get SIGSTOP, and are resumed when the fault ends.",
 )

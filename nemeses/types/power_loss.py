@@ -26,11 +26,12 @@ FAMILY = Family(
         "power-loss",
         (30, 120),
     ),
-    crashing(lambda port, node: port.power_loss(node)),
+    crashing(lambda port, node: port.power_loss(node), needs_files=True),
     takes=(LIFE,),
     needs=NEEDS,
     uses=(PowerPort,),
     words=Words(lambda targets, _: Phrase(listing(targets) or "a node", "", "lost power"), observed, rank=20),
+    evidence="a running node exited, and had written to its data directory",
     details="The fault often targets most or all nodes, because a missing fsync loses acknowledged data only "
     "when several replicas lose power together. A third-party node's `sync` and `syncfs` count only if it can have "
     "a seccomp listener (Linux 5.19); otherwise the run prints a warning.",

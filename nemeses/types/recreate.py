@@ -102,6 +102,7 @@ FAMILY = Family(
     in_turn=True,
     uses=(ContainerPort,),
     words=Words(_phrase, _observed, rank=52),
+    evidence="a running node got a new container or address",
     details="The service is stopped gracefully, and its container is removed. Its names do not resolve until the "
     "fault ends. The new container has the same volumes, including anonymous ones, but none of the old one's other "
     "files. Nothing answers at the old address again. A service keeps an `ipv4_address`, and an address that it "

@@ -76,6 +76,7 @@ FAMILY = Family(
     is_timed=False,
     words=Words(_phrase, observed, rank=95),
     shrinking=Shrinking(pinned=lambda fault, _: [] if fault.shape in FOLLOW_UPS else [fault]),
+    evidence="the node reached the moment for the request",
     details="The fault disturbs no node. It sends requests of the workload, which become part of the "
     "history.",
 )

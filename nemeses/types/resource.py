@@ -128,7 +128,7 @@ FAMILY = Family(
     needs=REACHABLE,
     uses=(ResourcePort,),
     words=Words(_phrase, _observed, rank=90),
+    evidence="messages waited for a throttled node, or a node exited under its memory limit",
     details="A node that exits or is killed for lack of memory is restarted when the fault ends. The memory "
-    "limit applies to a container as a whole, and otherwise to each process. It takes effect "
-    "only if the node needs more.",
+    "limit applies to a container as a whole, and otherwise to each process.",
 )

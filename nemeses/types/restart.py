@@ -24,6 +24,7 @@ FAMILY = Family(
     words=Words(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "restarted"), observed, rank=55
     ),
+    evidence="a running node exited",
     details="A node gets SIGTERM, and SIGKILL if it still runs after 10 s. A container gets its own stop signal, and "
     "a Compose service its `stop_grace_period`. A simulated node hands over its duties and finishes its writes.",
 )

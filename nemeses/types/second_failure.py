@@ -158,6 +158,7 @@ FAMILY = Family(
     uses=(ProcessPort,),
     words=Words(_phrase, _observed, rank=48),
     shrinking=Shrinking(pinned=_pinned),
+    evidence="both failures hit running nodes, with a restart between them",
     details="The node gets SIGKILL and restarts at once. The second SIGKILL follows without waiting for readiness, "
     "and that outage lasts until the fault ends. `second-failure:worker/db` names the dependency; otherwise "
     "dependencies are those of [`start-order`](#start-order). For a Compose service, `delay_ms` counts from its "

@@ -122,6 +122,7 @@ FAMILY = Family(
     uses=(ProcessPort,),
     words=Words(_phrase, _observed, rank=53),
     shrinking=Shrinking(pinned=services.pinned),
+    evidence="the node started while a dependency was down",
     details="Both sides are stopped gracefully. The node starts at once, and its dependencies when the fault ends. "
     "If the node exits meanwhile, its restart policy decides whether it starts again. `start-order:api/db` names the "
     "dependency. Otherwise a Compose service depends on those in its `depends_on` and those that it has connected "

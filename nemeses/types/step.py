@@ -284,6 +284,7 @@ FAMILY = Family(
     uses=(StepPort,),
     is_timed=False,
     words=Words(_phrase, observed, rank=65),
+    evidence="the node reached the step",
     details="The fault fires when a target takes its `nth` matching step between `start_ms` and "
     "`stop_ms`. By `stop_ms`, whatever it holds back is released, and a node that it crashed is restarted. "
     "With `times`, it fires again. It holds one node at a time: while a node is down, paused or cut off, it counts "

@@ -170,6 +170,7 @@ FAMILY = Family(
     uses=(UpgradePort,),
     is_timed=False,
     words=Words(_phrase, _observed, rank=52),
+    evidence="a node started on the other version",
     details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed "
     "(a third-party one is stopped gracefully), "
     "and starts on the other version when the fault ends. It keeps that version until the next `upgrade` fault. In a "

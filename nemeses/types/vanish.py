@@ -104,6 +104,7 @@ FAMILY = Family(
         _observed,
         rank=49,
     ),
+    evidence="a running node died while it had no network",
     details="A node freezes briefly, loses its network and is killed, so no FIN or RST leaves it. New connections "
     "get no answer until it restarts. After that, an old connection is reset as soon as its peer sends on it. A peer "
     "that only waits for a reply waits forever, unless it has a timeout or TCP keepalive.",

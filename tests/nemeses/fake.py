@@ -129,8 +129,7 @@ class FakePort:
         return dict.fromkeys(self.members, self.members)
 
     async def kill(self, node: str) -> None:
-        assert self.states[node].up
-        if self._may("kill", node):
+        if self.states[node].up and self._may("kill", node):
             self.states[node].up = self.states[node].paused = False
             self.states[node].exit_status = -9
 

@@ -27,6 +27,7 @@ class DiskCounts(msgspec.Struct):
     has_stale_cache: bool = False
     all_syncs: int = 0
     """unlike ``syncs``, this includes those of directories and those without a fault"""
+    has_written: bool = False
 
 
 class FaultyDisk:
@@ -57,6 +58,14 @@ class FaultyDisk:
         return msgspec.structs.replace(
             self._counts, has_stale_cache=self._disk.has_stale_cache, all_syncs=self._disk.syncs
         )
+
+    @property
+    def has_written(self) -> bool:
+        """Whether the node has tried to change anything on the disk."""
+        return self._counts.has_written
+
+    def note_write(self) -> None:
+        self._counts.has_written = True
 
     def reset_syncs(self) -> None:
         self._counts.syncs = 0

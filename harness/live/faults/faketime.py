@@ -120,11 +120,15 @@ class FakeClock:
 
     The clock is measured precisely through a helper process that uses the same offset file. ``ask``, if given,
     queries the node itself, and is accurate only to one round trip. If the two disagree, the node is ignoring
-    libfaketime, and its own reading is used.
+    libfaketime, and its own reading is used. ``uses_stdio`` says that the node gets requests on standard input.
     """
 
-    def __init__(self, folder: Path, ask: Ask | None = None) -> None:
+    def __init__(self, folder: Path, ask: Ask | None = None, *, uses_stdio: bool = False) -> None:
         self.folder = folder
+        self._uses_stdio = uses_stdio
+        self._reads = folder / "clock-reads"
+        self._answers = 0
+        """how often the node has told the time that this clock shows"""
         self._asked = ask
         self._path = folder / "faketime"
         self._offset_ns = self._rate_ppm = 0
@@ -135,6 +139,8 @@ class FakeClock:
         self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
+        self._reads.touch()
+        self._reads.chmod(0o666)  # the node may run as another user
         self._fix = (folder / clock_shim.NAME).absolute() if clock_shim.compiled() else None
         if self._fix is not None and not self._fix.exists():
             self._fix.write_bytes(clock_shim.compiled())
@@ -152,6 +158,8 @@ class FakeClock:
                 filter(None, (fix, preload(inside or library()), inherited.get("LD_PRELOAD")))
             ),
             "FAKETIME_TIMESTAMP_FILE": str(self._path.absolute()),
+            clock_shim.READS: str(self._reads.absolute()),
+            **({clock_shim.STDIO: "1"} if self._uses_stdio else {}),
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DISABLE_SHM": "1",  # newer versions then create no semaphore (see clock_shim.py)
             "DONT_FAKE_MONOTONIC": "1",
@@ -186,6 +194,12 @@ class FakeClock:
             return offset, 0
         return offset, (offset - _ahead(self._at_set)) * 1_000_000 // (now[0] - self._at_set[0])
 
+    def reads(self) -> int | None:
+        """Return a count that grows while the node reads this clock during a fault; None if nothing can tell."""
+        if self._fix is None and not self._answers:
+            return None
+        return self._answers + self._reads.stat().st_size
+
     async def read(self) -> Reading:
         reported = None if self._asked is None else await self._asked()
         exact = await asyncio.to_thread(self._read_locked)
@@ -193,7 +207,10 @@ class FakeClock:
             return exact
         before, after, wall = reported
         least, most = _ahead((after, wall)) - SLACK_NS, _ahead((before, wall)) + SLACK_NS
-        return exact if least <= _ahead(exact) <= most else ((before + after) // 2, wall)
+        if not least <= _ahead(exact) <= most:
+            return (before + after) // 2, wall
+        self._answers += 1
+        return exact
 
     def _read_locked(self) -> Reading:
         """Read the helper process's clock under a lock: overlapping faults may call from several threads."""
@@ -206,7 +223,7 @@ class FakeClock:
                 [sys.executable, "-I", "-S", "-c", _READ],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
-                env={**os.environ, **self.environment()},
+                env={**os.environ, **self.environment(), clock_shim.READS: ""},
             )
         assert self._child.stdin is not None
         assert self._child.stdout is not None

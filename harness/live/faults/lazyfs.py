@@ -146,9 +146,12 @@ class Lossy:
 
     async def fill(self, observed: NodeState) -> None:
         """Fill in the disk fields of ``observed``."""
-        if not self.may_fail or self._process is None:
+        if self._process is None:
             return
         counts = await self._counts("count")
+        observed.has_written = counts.has_written
+        if not self.may_fail:
+            return
         observed.disk = self._trouble.refuses or ("slow" if self._trouble.delay_us else "")
         observed.refused = counts.refused
         observed.syncs = counts.syncs

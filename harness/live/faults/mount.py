@@ -78,6 +78,10 @@ def say(line: str) -> None:
     sys.stdout.flush()
 
 
+def _is_harness(thread: int) -> bool:
+    return Path(f"/proc/{os.getppid()}/task/{thread}").exists()
+
+
 class Operations(mfusepy.Operations):  # type: ignore[misc]
     """The FUSE callbacks, which delegate to a ``Disk``."""
 
@@ -96,9 +100,14 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         if self._faulty.trouble == DiskTrouble():
             return False
         caller = mfusepy.fuse_get_context()[2]
-        return caller != 0 and not Path(f"/proc/{os.getppid()}/task/{caller}").exists()
+        return caller != 0 and not _is_harness(caller)
+
+    def _note_write(self) -> None:
+        if not self._faulty.has_written and not _is_harness(mfusepy.fuse_get_context()[2]):
+            self._faulty.note_write()
 
     def _check_writable(self, *, needs_space: bool = False) -> None:
+        self._note_write()
         if self._is_troubled():
             self._faulty.check_writable(needs_space=needs_space)
 
@@ -136,6 +145,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return os.pread(fh, size, offset)
 
     def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
+        self._note_write()
         return (self._faulty if self._is_troubled() else self._disk).write(fh, data, offset)
 
     def truncate(self, path: str, length: int, fh: int | None = None) -> int:

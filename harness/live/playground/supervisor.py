@@ -38,6 +38,7 @@ from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nemeses.aiming import aim
 from nemeses.fault import Fault
+from nemeses.overlap import Claims, FaultView
 from nemeses.port import NetworkPort, TrafficPort
 from nemeses.types.disk import DAMAGES
 
@@ -115,6 +116,7 @@ class Supervisor:
     async def _main(self, cluster: Cluster) -> None:
         assert isinstance(cluster, LiveCluster)
         self._cluster = cluster
+        self._claims = Claims(cluster.up)
         adapter = self._planned.adapter
         self._nodes = (
             ProtocolNodes(self._planned, cluster) if adapter is None else AdapterNodes(adapter, cluster)
@@ -219,7 +221,8 @@ class Supervisor:
 
     async def _hold(self, fault: Fault, begun: asyncio.Future[str], release: asyncio.Event) -> None:
         family = nemeses.get(fault.family)
-        async with family.applied(fault, self._cluster, self._stream) as effect:
+        view = FaultView(self._cluster, self._claims)
+        async with family.applied(fault, view, self._stream) as effect:
             phrase = family.words.phrase
             text = phrase(effect.targets, effect.detail).clause if phrase else ", ".join(effect.targets)
             notes = [
@@ -228,6 +231,7 @@ class Supervisor:
             ]
             begun.set_result(text + (f" ({', '.join(filter(None, notes))})" if any(notes) else ""))
             await release.wait()
+        await view.close()
 
     async def _heal(self, command: Command) -> None:
         """Heal the faults of these names or types. Without names, heal all and restart the nodes that crashed."""
