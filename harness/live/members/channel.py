@@ -9,10 +9,11 @@ import asyncio
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from pathlib import Path
 from typing import Protocol
 
 from harness.live.members.connection import Connection
-from harness.live.members.last_words import last_line, last_reason
+from harness.live.members.last_words import last_error, last_line, last_reason, recent_from
 from harness.live.members.listener import Listener
 from harness.live.members.runner import Runner
 from nodes.channel import Channel as Lines
@@ -95,6 +96,16 @@ class StdioChannel(Channel):
     def __init__(self, pipes: Callable[[], tuple[int, int]]) -> None:
         self._pipes = pipes
         self._lines: Lines | None = None
+        self._log_from = 0
+        """the offset in the log file at which the output of the latest start begins"""
+
+    @property
+    def _log(self) -> Path:
+        return self.runner.folder / "stderr.log"
+
+    async def prepare(self, incarnation: int) -> None:
+        del incarnation
+        self._log_from = self._log.stat().st_size if self._log.exists() else 0
 
     async def open(self) -> None:
         self._lines = Lines(*self._pipes(), self._received, lambda: None, lambda: None)
@@ -110,7 +121,9 @@ class StdioChannel(Channel):
             self._lines = None
 
     def last_words(self) -> str:
-        return last_line(self.runner.folder / "stderr.log")
+        if self.runner.program.is_ours:
+            return last_line(self._log)
+        return last_error(self._log, max(self._log_from, recent_from(self._log, self.runner.log_sizes)))
 
 
 class ClientPort(Protocol):

@@ -5,13 +5,17 @@ from __future__ import annotations
 import math
 import re
 import time
+from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise
 from pathlib import Path
 
 import msgspec
 
 SILENT_S = 15.0
 """a starting node that has logged nothing for this long is not taken to be making progress"""
+RECENT_NS = 2_000_000_000
+"""a program has survived an error if it went on logging for this long"""
 ENDS = ("failed", "cannot_start")
 """the events with which a protocol's node logs its exit"""
 
@@ -44,11 +48,31 @@ def last_error(path: Path, since: int = 0) -> str:
             tail = log.read()
     except OSError:
         return ""
-    return _announced_crash(_lines(tail)) or _last_mention(_lines(tail[-ERRORS_BYTES:])) or last_line(path)
+    last = last_line(path)
+    lines = _lines(tail)
+    if _is_uncaught(last, lines):
+        return last
+    return _announced_crash(lines) or _last_mention(_lines(tail[-ERRORS_BYTES:])) or last
+
+
+def recent_from(path: Path, sizes: Sequence[tuple[int, int]]) -> int:
+    """Return the offset at which a log's latest output begins. ``sizes`` has its size at each time that it grew."""
+    if not sizes:
+        return 0
+    has_grown = path.exists() and path.stat().st_size > sizes[-1][1]
+    written_ns = time.monotonic_ns() if has_grown else sizes[-1][0]
+    return next((size for at_ns, size in reversed(sizes) if at_ns < written_ns - RECENT_NS), 0)
 
 
 def _lines(tail: bytes) -> list[str]:
-    return [line.strip() for line in tail.decode(errors="replace").splitlines()]
+    """Return the lines of a log, except those that quote a message, such as a reply of the type ``error``."""
+    return [line.strip() for line in tail.decode(errors="replace").splitlines() if "in_reply_to" not in line]
+
+
+def _is_uncaught(last: str, lines: list[str]) -> bool:
+    """Return whether the ``last`` line is a runtime's report of an uncaught error, however short it is."""
+    follows_panic = any("panicked at" in before and line == last for before, line in pairwise(lines))
+    return follows_panic or "panicked at" in last or bool(EXCEPTION.match(last))
 
 
 def _announced_crash(lines: list[str]) -> str:
@@ -114,6 +138,8 @@ ERROR = re.compile(
     re.IGNORECASE,
 )
 """what programs write before the description of an error"""
+EXCEPTION = re.compile(r"[\w.]+(?:Error|Exception)(?::|$)")
+"""begins the line with which Python or Node.js reports an exception"""
 ERROR_LABEL = re.compile(
     r"\b(?:ERROR|CRITICAL|SEVERE|EMERG)\b|^(?:[Ee]rror|Exception)\b|"
     r"(?i:(?:error|exception|critical|emerg|fatal|panic)[]:\"]|level=(?:error|fatal|panic))"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.live.members.last_words import last_error
+from harness.live.members.last_words import last_error, recent_from
 
 DUMP = "slot 7 = 0x00000000\n" * 5_000
 FOOTERS = ["Please submit the error log to the authors.", "Suspect RAM error? Run a test of the memory."]
@@ -37,3 +37,29 @@ def test_a_footer_is_no_error(tmp_path: Path, cause: str, footer: str) -> None:
 @pytest.mark.parametrize("cause", ["ERROR cannot open the log", "OSError: no space is left"])
 def test_a_fatal_line_that_the_node_survived_is_not_the_reason(tmp_path: Path, cause: str) -> None:
     assert reason(tmp_path, "FATAL: the role does not exist", cause, "FATAL: exiting") == cause  # data
+
+
+@pytest.mark.parametrize(
+    ("before", "cause", "after"),
+    [
+        ("Traceback (most recent call last):", "KeyError: 'peer'", ""),
+        ("thread 'main' panicked at src/main.rs:3:5:", "no leader", "note: run with `RUST_BACKTRACE=1`"),
+    ],
+)
+def test_an_uncaught_error_wins_over_earlier_ones(
+    tmp_path: Path, before: str, cause: str, after: str
+) -> None:
+    assert reason(tmp_path, "FATAL: a peer is too slow", before, cause, after) == cause  # data
+
+
+def test_a_logged_reply_is_no_error_of_the_node(tmp_path: Path) -> None:
+    reply = 'sent {"type": "error", "in_reply_to": 3, "code": 20, "text": "no such key"}'
+    assert reason(tmp_path, reply, "giving up") == "giving up"
+
+
+@pytest.mark.parametrize(("later_s", "expected"), [(1, "ERROR: a peer is slow"), (5, "giving up")])  # data
+def test_an_error_long_before_the_end_is_not_the_reason(tmp_path: Path, later_s: int, expected: str) -> None:
+    log = tmp_path / "log"
+    first = "ERROR: a peer is slow\n"
+    sizes = [(0, len(first)), (later_s * 10**9, log.write_text(f"{first}giving up\n"))]
+    assert last_error(log, recent_from(log, sizes)) == expected
