@@ -19,6 +19,8 @@ from pymongo.errors import NotPrimaryError, PyMongoError, ServerSelectionTimeout
 from pymongo.read_concern import ReadConcern
 from pymongo.write_concern import WriteConcern
 
+from splitbrain.adapters import RefusedError
+
 Document = dict[str, Any]
 
 port = 27017
@@ -32,6 +34,7 @@ __splitbrain__ = {
 # NotWritablePrimary, NotPrimaryNoSecondaryOk, NotPrimaryOrSecondary. The driver raises NotPrimaryError for
 # a step-down in the middle of a write too, with other codes: such a write may survive.
 REFUSALS = {10107, 13435, 13436}
+UNAVAILABLE = 11  # ask another node; for a `cas`, False would say that the comparison failed
 
 
 def command(place: Any) -> list[str]:
@@ -107,16 +110,16 @@ class Client:
     def invoke(self, op: Document) -> Any:
         # On a direct connection the driver would let a secondary answer reads.
         if not self.mongo.admin.command("hello")["isWritablePrimary"]:
-            return False
+            raise RefusedError(UNAVAILABLE, "not the primary")
         if op["type"] in ("txn", "transfer"):
             return self.transact(op)
         try:
             return self.single(op)
-        except ServerSelectionTimeoutError:  # never sent
-            return False
+        except ServerSelectionTimeoutError as error:
+            raise RefusedError(UNAVAILABLE, "never sent") from error
         except NotPrimaryError as error:
             if isinstance(error.details, dict) and error.details.get("code") in REFUSALS:
-                return False
+                raise RefusedError(UNAVAILABLE, "not the primary") from error
             raise
 
     def single(self, op: Document) -> Any:

@@ -23,7 +23,7 @@ import psycopg
 from psycopg import errors
 from psycopg.types.json import Jsonb
 
-from splitbrain.adapters import HttpClient, together, write_config
+from splitbrain.adapters import HttpClient, RefusedError, together, write_config
 
 port = 5432
 programs = ["patroni", "postgres", "pg_basebackup", "pg_rewind", "etcd"]
@@ -36,8 +36,7 @@ __splitbrain__ = {
 }
 
 API_PORT = 8008
-# The transaction was rolled back: it met a conflict, or a standby (which has no serializable transactions).
-REFUSALS = (errors.SerializationFailure, errors.DeadlockDetected, errors.FeatureNotSupported)
+UNAVAILABLE, CONFLICT = 11, 30  # error codes; for a `cas`, False would say that the comparison failed
 UPSERT = "INSERT INTO data VALUES (%s, %s) ON CONFLICT (key) DO UPDATE SET value = excluded.value"
 
 
@@ -141,8 +140,10 @@ class Client:
                     # A deposed primary still answers reads. Writing to the log makes their commit wait
                     # for the synchronous standby as well.
                     self.db.execute("SELECT pg_logical_emit_message(true, 'fence', '')")
-        except REFUSALS:
-            return False
+        except errors.FeatureNotSupported as error:  # a standby has no serializable transactions
+            raise RefusedError(UNAVAILABLE, "not the primary") from error
+        except (errors.SerializationFailure, errors.DeadlockDetected) as error:
+            raise RefusedError(CONFLICT, "rolled back") from error
         return answer
 
     def perform(self, op: dict[str, Any]) -> Any:

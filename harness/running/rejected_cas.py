@@ -8,15 +8,17 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from checkers.linearizability.engine_choice import NAME
-from checkers.models.model import CAS_REGISTER, CAS_REGISTER_STRICT
+from checkers.models.model import CAS_REGISTER, CAS_REGISTER_STRICT, is_mismatch
 from checkers.record import Record
 from checkers.result import Result, Tolerated
 from checkers.scope import tolerating
 from harness.running.checking import judge
+from harness.systems.user_client import REJECTED
 
 STRICT = {"model": CAS_REGISTER_STRICT.name}
 EFFORT = 20
 """search states for each op of the history in the second check, which only adds a remark"""
+AMBIGUOUS = 'if `invoke` also returns False for "ask another node", raise RefusedError(11, ...) for that'
 
 
 def with_rejected_cas(result: Result, record: Record) -> Result:
@@ -24,13 +26,16 @@ def with_rejected_cas(result: Result, record: Record) -> Result:
     model = record.options.get("model", CAS_REGISTER.name)
     if (result.checker, result.verdict, model) != (NAME, "valid", CAS_REGISTER.name):
         return result
-    rejected = sum(op.type == "fail" and op.f == "cas" for op in record.history)
+    rejected = [op for op in record.history if op.type == "fail" and op.f == "cas" and is_mismatch(op.error)]
     if not rejected:
         return result
     options = {**record.options, **STRICT, "effort": EFFORT * len(record.history)}
     [strict] = judge([NAME], replace(record, options=options), ())
     if strict.verdict == "unknown":
         what = "a compare-and-set was rejected, and it was not checked whether the value differed"
-        return tolerating(result, Tolerated("unchecked-rejection", rejected, what, STRICT))
+        return tolerating(result, Tolerated("unchecked-rejection", len(rejected), what, STRICT))
     what = "a key's compare-and-set was rejected although the key had the expected value"
-    return tolerating(result, Tolerated("stale-rejection", len(strict.anomalies), what, STRICT))
+    advice = AMBIGUOUS if any(f"cas {REJECTED}" in str(op.error) for op in rejected) else ""
+    return tolerating(
+        result, Tolerated("stale-rejection", len(strict.anomalies), what, STRICT, example=advice)
+    )

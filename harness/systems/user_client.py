@@ -55,6 +55,8 @@ REPLY_FIELDS = {
     "tasks": "tasks",
 }
 """Maps a request type to the reply field that receives a plain (non-dict) result of ``invoke``."""
+REJECTED = "was rejected"
+"""ends the error of a request for which ``invoke`` returned False"""
 NULLABLE_REPLIES = ("read", "dequeue", "claim")
 """requests for which a result of None is an answer: there is no value, or no task"""
 
@@ -285,7 +287,7 @@ def _is_own(client: Any, name: str) -> bool:
 def reply(kind: str, result: Any) -> dict[str, Any]:
     """Make the fields of a reply from the result of a client's ``invoke``. Raises RefusedError, TypeError."""
     if result is False:
-        raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} was rejected")
+        raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} {REJECTED}")
     if isinstance(result, dict):
         return result
     if kind in REPLY_FIELDS and (kind in NULLABLE_REPLIES or not (result is None or result is True)):

@@ -5,6 +5,8 @@ import socket
 from contextlib import closing
 from typing import Any
 
+from splitbrain.adapters import RefusedError
+
 port = 9000
 __splitbrain__ = {"may_fail": lambda nodes: (nodes - 1) // 2, "recovery_s": 1}
 
@@ -28,10 +30,12 @@ class Client:
         return json.loads(self.stream.readline())
 
     def invoke(self, op: dict[str, Any]) -> dict[str, Any] | bool:
-        """Run an operation. Return False if it had no effect, and raise OSError if that is unknown."""
+        """Run an operation. Return False if a comparison failed, and raise OSError if the outcome is unknown."""
         reply = self.exchange(op)
         if reply["outcome"] == "unknown":
             raise OSError(reply["error"])
+        if reply["outcome"] == "rejected":
+            raise RefusedError(11, reply["error"])  # It had no effect, and another node may serve it.
         if reply["outcome"] != "ok":
             return False
         return {"value": reply.get("value")} if op["type"] == "read" else True

@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import Any
 
 from splitbrain import Promises
+from splitbrain.adapters import RefusedError
 
 port = 9000
 __splitbrain__ = {
@@ -35,10 +36,12 @@ class Client:
         return json.loads(self.stream.readline())
 
     def invoke(self, op: dict[str, Any]) -> dict[str, Any] | bool:
-        """Run an operation. Return False if it had no effect, and raise OSError if that is unknown."""
+        """Run an operation. Return False if a comparison failed, and raise OSError if the outcome is unknown."""
         reply = self.exchange(op)
         if reply["outcome"] == "unknown":
             raise OSError(reply["error"])
+        if reply["outcome"] == "rejected":
+            raise RefusedError(11, reply["error"])  # It had no effect, and another node may serve it.
         if reply["outcome"] != "ok":
             return False
         return {"value": reply.get("value")} if op["type"] == "read" else True
