@@ -132,10 +132,15 @@ class Disturbances:
 
     def disables(self, node: str, time: int) -> bool:
         """Return whether a fault that may crash ``node``, like a disk error, was active or starting at ``time``."""
-        return any(
-            STABILITY in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
+        return bool(self.disabling(node, time))
+
+    def disabling(self, node: str, time: int) -> list[Fault]:
+        """Return the faults that make ``disables`` true."""
+        return [
+            f
             for f in self.faults()
-        )
+            if STABILITY in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
+        ]
 
     def faults(self) -> list[Fault]:
         """Return the faults that were actually injected, sorted by fault number."""

@@ -121,3 +121,5 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """
     skip_faults: Sequence[str] = []
     """the fault types or variants about which it promises nothing, such as ``power-loss``. Hunts leave them out"""
+    recovers_from_disk_errors: bool | None = None
+    """whether a node that keeps running after a disk error serves again without a restart; None: only a protocol's"""

@@ -33,10 +33,11 @@ from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import away
 from checkers.formatting import plural, seconds
 from checkers.history import Op
+from checkers.liveness import repairs
 from checkers.liveness.quorums import LIVES, Health
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result, Tolerated, partly_checked
+from checkers.result import Anomaly, Result, partly_checked
 from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, SECOND, FaultAware, names, widest_span
 
@@ -84,6 +85,16 @@ def _origin(panic: Mapping[str, Any]) -> str:
     return f"{str(panic.get('why')).partition(':')[0]} {(panic.get('traceback') or [])[-1:]}"
 
 
+def _row(node: str, panics: list[tuple[int, int]], why: str) -> Anomaly:
+    """Describe a series of consecutive panics. A single one is no loop."""
+    events, last = [event for event, _ in panics], seconds(panics[-1][1])
+    data = {"node": node, "exit": why}
+    if len(panics) == 1:
+        return Anomaly("panic", [], events, f"{node} stopped by itself at {last}: {why}", data)
+    text = f"{node} panicked {len(panics)} times in a row without making progress, most recently at {last}: {why}"
+    return Anomaly("panic-loop", [], events, text, data)
+
+
 def _exception(events: list[TraceEvent]) -> Anomaly:
     first = events[0]
     why, frames = first.data.get("why", "no reason given"), first.data.get("traceback") or []
@@ -107,7 +118,12 @@ class Startup(FaultAware):
     topic = Topic.SERVICE
     accepts = (
         Option("startup_s", NUMBER, "how long a node may take to start", STARTUP_S),
-        Option("panics_max", NUMBER, "how many crashes in a row are a crash loop", PANICS_MAX),
+        Option(
+            "panics_max",
+            NUMBER,
+            "how many crashes in a row are a failure although the node is restarted",
+            PANICS_MAX,
+        ),
         Option(
             "exceptions_only",
             BOOLEAN,
@@ -125,7 +141,7 @@ class Startup(FaultAware):
         AnomalyType("stuck-startup", "a node started and then did nothing, with no temporary fault active"),
         AnomalyType(
             "panic",
-            "a node stopped by itself and was not restarted, with no temporary fault active",
+            "a node stopped by itself",
             title="crash",
         ),
         AnomalyType(
@@ -144,7 +160,8 @@ class Startup(FaultAware):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._patience = int(self.option("startup_s") * SECOND)
-        self._exits: list[tuple[str, int]] = []
+        self._listed: list[TraceEvent] = []
+        """the crashes and repairs that a valid result lists"""
         self._panics_max = max(1, int(self.option("panics_max")))
         self._asked = bool(self.options.get("answers", True))
         self._tolerant = "panics_max" in self.options
@@ -169,6 +186,8 @@ class Startup(FaultAware):
             return
         if kind in LIVES:
             self._health.observe(event)
+            if repairs.is_listed(event):
+                self._listed.append(event)
         life = self._lives.get(node)
         if life is None:
             if kind in OUTSIDE:
@@ -187,7 +206,6 @@ class Startup(FaultAware):
 
     def _panic(self, node: str, life: _Life, event: TraceEvent) -> None:
         self._panics += 1
-        self._exits.append((node, event.time))
         life.joined_at = life.time if event.data.get("joining") is True else None
         if event.data.get("cause") == "exception" and not self._tolerant:
             self._exceptions.setdefault(_origin(event.data), []).append(event)
@@ -204,19 +222,13 @@ class Startup(FaultAware):
         life.panics = []
 
     def _loops(self) -> list[Anomaly]:
-        """Return a ``panic-loop`` anomaly for each long run of consecutive panics that no injected fault explains."""
+        """Return an anomaly for each long run of consecutive panics that no injected fault explains."""
         open_ = [(node, life.panics, life.why) for node, life in sorted(self._lives.items())]
         found = []
         for node, panics, why in [*self._rows, *open_]:
             row = self._unexcused(node, panics)
             if len(row) >= self._panics_max:
-                text = (
-                    f"{node} panicked {len(row)} times in a row without making progress, most recently at "
-                    f"{seconds(row[-1][1])}: {why}"
-                )
-                found.append(
-                    Anomaly("panic-loop", [], [event for event, _ in row], text, {"node": node, "exit": why})
-                )
+                found.append(_row(node, row, why))
         return found
 
     def _unexcused(self, node: str, panics: list[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -268,12 +280,11 @@ class Startup(FaultAware):
         return with_exemptions(self._with_exits(partly_checked(result, self._health.skipped)), excused)
 
     def _with_exits(self, result: Result) -> Result:
-        """Add to a valid result the crashes that no fault explains, and that were too few for a crash loop."""
+        """Add to a valid result the crashes that were no failure, and the harness's repairs."""
         if result.verdict != "valid":
             return result
-        count = sum(not self._nemesis.disables(node, time) for node, time in self._exits)
         options = {} if self._exceptions_only else {"panics_max": 1}
-        return tolerating(result, Tolerated("panic", count, "a node stopped by itself", options))
+        return tolerating(result, *repairs.tolerated(self._listed, self._nemesis.disabling, options))
 
     def _works(self, node: str, life: _Life) -> bool:
         return life.worked or (life.state == UP and self._answers.get(node, -1) >= life.time)

@@ -102,6 +102,8 @@ class Answer(msgspec.Struct, kw_only=True):
     """whether the answer is yes only in part, even if nothing needs a warning"""
     weak: list[str] = []
     """why a pass says little, as phrases for the headline"""
+    tolerated: list[str] = []
+    """lines that say what the runs let pass, such as crashes and restarts"""
 
     @property
     def verdict(self) -> Verdict:

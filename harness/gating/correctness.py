@@ -10,11 +10,12 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.hunt_coverage import SHORT, ShortRuns
+from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import FIRST, of_systems, remember
 from harness.campaigns.limits import Limits
+from harness.campaigns.workload_totals import overall, tolerated_lines
 from harness.errors import HarnessError, UsageError
 from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
@@ -185,11 +186,17 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         undecided=_undecided(hunter, valid),
         report=str(page),
         weak=list(_weaknesses(hunter, inquiry.jobs)),
+        tolerated=tolerated_by(hunter.runner.state.tried),
     )
     if valid < hunter.floor.runs and hunter.new is None:
         what = f"only {valid} of the required {hunter.floor.runs} runs were valid"
         hunter.floor.missed(found, what, valid / hunter.floor.runs, hunter.hunted_s)
     return found
+
+
+def tolerated_by(tried: Tried | None) -> list[str]:
+    """Return the lines that say what the runs of a hunt tolerated."""
+    return list(tolerated_lines(overall(tried.by_workload), is_hunt=True)) if tried else []
 
 
 def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:

@@ -120,6 +120,7 @@ def console_lines(section: Section) -> Iterator[str]:
         yield f"  - {heading}"
         yield from (f"    | {line}" for line in rest)
     yield from (f"  {line}" for line in _omitted(section))
+    yield from (f"  {' '.join(line.split())}" for line in section.answer.tolerated)
 
 
 def markdown(decision: Decision) -> str:
@@ -136,7 +137,7 @@ def markdown(decision: Decision) -> str:
     rows = [(one.protocol or "all", one.question, _marked(one), _outcome(one)) for one in decision.sections]
     lines += markdown_table(("System", "Question", "Answer", "Checked"), rows)
     for section in sorted(decision.sections, key=lambda one: one.answer.verdict != "invalid"):
-        if not section.answer.findings:
+        if not (section.answer.findings or section.answer.tolerated):
             continue
         lines += [f"### {escaped(section.title)}", ""]
         for finding in _shown(section):
@@ -145,6 +146,7 @@ def markdown(decision: Decision) -> str:
             )
             lines += [f"  - {escaped(detail)}" for detail in finding.details]
             lines += [f"  - {what}: {_code(text)}" for what, text in _actions(section, finding)]
+        lines += [f"- {escaped(line)}" for line in section.answer.tolerated]
         lines += ["", *(f"{line}\n" for line in _omitted(section))]
     return "\n".join([*lines, f"Repeat the gate: {_code(decision.command)}", ""])
 

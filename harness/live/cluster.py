@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from checkers.liveness.repairs import AFTER_DISK_ERROR
 from harness.errors import UsageError
 from harness.live import settings
 from harness.live.costs import CostMeter
@@ -27,7 +28,7 @@ from harness.live.links.wires import Wires
 from harness.live.members.clock_readings import Reading, error_of_clock
 from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.listener import Listener
-from harness.live.members.machine_faults import Machine
+from harness.live.members.machine_faults import Machine, after_disk_error
 from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Member
 from harness.live.members.router import Router
@@ -127,6 +128,7 @@ class LiveCluster(LiveRuntime):
         self._has_core = system is not None and "voter-replacement" in system.monitors
         self._fair = partial(fair_damage, spec, system)
         self.may_lie = subject.sut.may_lie(spec.nodes)
+        self._recovers_from_disk_errors = bool(subject.sut.promises.recovers_from_disk_errors)
         self._roster = Roster(self, spec, subject.membership)
         self.own = system is not None
         self.traced = self.own or subject.adapter is not None
@@ -391,7 +393,7 @@ class LiveCluster(LiveRuntime):
                 self.note(node, "panic", {"why": member.end, **joining})
             self._ended_by_itself(member)
         else:
-            self.note(node, "killed", {"exit_status": status})
+            self.note(node, "killed", {"exit_status": status, **member.repair})
 
     def _ended_by_itself(self, member: Member) -> None:
         for operator in self._operators:
@@ -556,6 +558,11 @@ class LiveCluster(LiveRuntime):
         async with member.changing:
             if member.up:
                 await member.kill()
+
+    async def kill_to_repair(self, node: str, repair: str, why: str = "") -> None:
+        """Kill a node only in order to restart it. The verdict lists that (checkers/liveness/repairs.py)."""
+        self._members[node].repair = {"repair": repair, "why": why}
+        await self.kill(node)
 
     async def stop(self, node: str) -> None:
         """Stop the node gracefully. A paused node is resumed first, so that it can handle the signal."""
@@ -727,12 +734,15 @@ class LiveCluster(LiveRuntime):
         """Set the node's disk faults. A third-party node that has had errors is killed when they end.
 
         It may reject requests until it is restarted, which the fault does. Only a restart shows what it has lost.
+        It is left running if the system promises to recover by itself.
         """
         member = self._members[node]
         if self.own:
             await member.machine.set_disk(trouble)
-        elif await member.runner.set_disk(trouble):
-            await self.kill(node)
+        elif refused := await member.runner.set_disk(trouble):
+            member.must_recover = self._recovers_from_disk_errors
+            if not member.must_recover:
+                await self.kill_to_repair(node, AFTER_DISK_ERROR, after_disk_error(refused))
 
     async def damage(self, node: str, damage: Damage) -> int:
         changed = await self._members[node].machine.damage(self._fair(damage))

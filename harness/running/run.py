@@ -46,6 +46,7 @@ from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
 from harness.running.outages import outages_s
+from harness.running.quoted_logs import with_safe_examples
 from harness.running.rejected_cas import with_rejected_cas
 from harness.running.request_needs import RequestNeeds
 from harness.running.resource_use import Meter, mark_of
@@ -240,6 +241,7 @@ class Recording:
             results = [with_durability_assumptions(result, input_of(result.checker)) for result in results]
         if self._folder is not None:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
+            results = [with_safe_examples(result, self._folder, record.nodes) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
             results += unused_versions(self._world.get("unused_versions", ()))
             results += dropped_output(self._world.get("garbage", {}), self._folder)

@@ -233,7 +233,9 @@ FAMILY = Family(
     words=Words(_phrase, _observed, rank=30),
     evidence="a write or a sync failed, syncs became slower, or the node restarted on damaged data",
     details="A node that exits on an I/O error is restarted when the fault ends. So is every third-party node "
-    "that had an error, as it may reject requests until then. Its failed syncs work as in Linux: the pages count as "
+    "that had an error, as it may reject requests until then, unless the system promises "
+    "`recovers_from_disk_errors`. The verdict lists these restarts. "
+    "A third-party node's failed syncs work as in Linux: the pages count as "
     "clean, each open descriptor gets the error once, and the data stays in the cache until a reboot. A node that "
     "goes on is rebooted when the fault ends. One that exits restarts with its cache, and is rebooted before the "
     "final reads at the latest. Further faults on a node alternate between the two. At most one write-back a second "

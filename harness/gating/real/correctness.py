@@ -15,7 +15,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
 from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry, headline
-from harness.gating.correctness import QuietProgress
+from harness.gating.correctness import QuietProgress, tolerated_by
 from harness.gating.floor import ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run
@@ -139,6 +139,7 @@ class RealHunt:
             answer.undecided = next(self._doubts(), "")
             self._check_floor(answer)
         answer.weak += self._weak
+        answer.tolerated = tolerated_by(state.tried)
         if base := self._bench.base_failure:
             nodes = count(base.spec.nodes, "node")
             text = f"The base fails without faults, on {nodes}, so the change was hunted alone."

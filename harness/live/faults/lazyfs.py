@@ -111,16 +111,16 @@ class Lossy:
         """Lose what failed syncs have left only in the cache, while the node is down. Otherwise as ``lose``."""
         return msgspec.json.decode(await self._ask("drop", "lost", "mounted"), type=dict[str, int])
 
-    async def set_trouble(self, trouble: DiskTrouble) -> bool:
-        """Replace the disk's faults. Return whether the previous ones had made an operation fail."""
+    async def set_trouble(self, trouble: DiskTrouble) -> str:
+        """Replace the disk's faults. Return the previous ones' ``refuses`` if an operation had failed, or else ""."""
         await self.open()
         counts = await self._counts(f"trouble {msgspec.json.encode(trouble).decode()}")
-        has_refused = counts.refused > self._refused_before
+        refused = self._trouble.refuses if counts.refused > self._refused_before else ""
         self._trouble = trouble
         if trouble.refuses == FAILED_SYNC:
             self._has_chosen = False
         self._refused_before = counts.refused
-        return has_refused
+        return refused
 
     async def prepare_start(self, *, was_killed: bool) -> bool:
         """Begin to count the syncs of a new start. Return whether it is a reboot that needs ``drop_cache``.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -19,6 +20,13 @@ LATE_EXIT_S = 2.0
 """A node that ran out of memory just before its limit was lifted may take this long to be seen to exit."""
 ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.EIO}
 """how the disk fails -> the number of the error with which a node then ends"""
+
+
+def after_disk_error(refuses: str) -> str:
+    """Say why a node is restarted whose disk has failed in this way, and how to prevent that."""
+    number = ERRNOS[refuses]
+    error = f"{errno.errorcode[number]} ({os.strerror(number)})"
+    return f"{error}; to test recovery without a restart, promise `recovers_from_disk_errors`"
 
 
 class DiskReading(msgspec.Struct):

@@ -50,6 +50,10 @@ class Member:
         """held by kill, start, pause and resume, so that overlapping faults do them one at a time"""
         self.killing = False
         """whether the harness is ending the member, so that its exit is not reported as a crash"""
+        self.repair: dict[str, str] = {}
+        """if the harness is ending the member only to restart it: what the trace says about that"""
+        self.must_recover = False
+        """whether this incarnation has had a disk error, and the system promises that it needs no restart"""
         self.losing_power = False
         """whether the member ends by a power loss, which discards all data that are not synced"""
         self.lost_bytes = 0
@@ -84,6 +88,8 @@ class Member:
         """
         self.incarnation += 1
         self.killing = False
+        self.repair = {}
+        self.must_recover = False
         self.holds = 0
         self.initialised = False
         self.end = ""

@@ -120,11 +120,11 @@ class Runner(ABC):
     async def flush(self) -> None:  # noqa: B027  optional
         """Make the node's present files survive a power loss."""
 
-    async def set_disk(self, trouble: DiskTrouble) -> bool:
-        """Replace the faults of the program's file system. Return whether the previous ones caused errors."""
+    async def set_disk(self, trouble: DiskTrouble) -> str:
+        """Replace the faults of the program's file system. Return the previous ``refuses`` if it caused errors."""
         if trouble != DiskTrouble():
             raise UsageError(f"{self.name}: disk errors change how a node starts; pass `--nemesis disk`")
-        return False
+        return ""
 
     async def plan_reboot(self) -> bool:
         """If that file system has data only in its cache, have the next start drop them, and return True."""

@@ -391,7 +391,7 @@ class ProcessRunner(LocalRunner):
         if self._disk is not None:
             await asyncio.to_thread(settle, self._data)
 
-    async def set_disk(self, trouble: DiskTrouble) -> bool:
+    async def set_disk(self, trouble: DiskTrouble) -> str:
         if self._disk is None or not self._disk.may_fail:
             return await super().set_disk(trouble)
         return await self._disk.set_trouble(trouble)

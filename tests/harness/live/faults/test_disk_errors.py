@@ -143,6 +143,47 @@ def test_only_a_loss_of_acknowledged_data_fails(
     assert outcome.verdict == verdict, [(result.checker, result.why) for result in outcome.results]
 
 
+STUCK = """
+    def invoke(self, op, stuck=[]):
+        try:
+            return False if stuck else self.serve(op)
+        except OSError:
+            stuck += [True] * {stays_stuck}
+            raise
+"""
+
+
+@pytest.mark.nightly_except("stuck")
+@pytest.mark.needs("fuse")
+@pytest.mark.parametrize(
+    ("on_error", "stays_stuck", "is_promised", "verdict", "listed"),
+    [
+        ("raise", True, False, "valid", ["restart-after-disk-error"]),
+        ("raise", True, True, "invalid", []),
+        ("raise", False, True, "valid", []),
+        ("os._exit(1)", False, True, "valid", ["exit-in-fault"]),
+    ],
+    ids=["restarted", "stuck", "recovers", "exits"],
+)
+def test_a_restart_after_a_disk_error_is_listed_or_left_out(
+    tmp_path, on_error, stays_stuck, is_promised, verdict, listed
+):
+    spec = spec_of(tmp_path, on_error)
+    client = Path(spec.system)
+    client.write_text(
+        client.read_text().replace("def invoke", "def serve") + STUCK.format(stays_stuck=stays_stuck)
+    )
+    spec.faults = [Fault(start_ms=1000, stop_ms=2000, family="disk", shape="failed-sync", target="one")]
+    spec.time_limit, spec.recovery_s = 4, 0.5
+    spec.promises = {"recovers_from_disk_errors": is_promised}
+    outcome = execute(spec, tmp_path / "run", report=False)
+    [startup] = [result for result in outcome.results if result.checker == "startup"]
+    assert outcome.verdict == verdict, [(result.checker, result.why) for result in outcome.results]
+    assert sorted(one.type for one in startup.tolerated)[:1] == listed
+    assert (startup.coverage["starts"] > 1) == bool(listed)
+    assert is_promised or "EIO" in startup.tolerated[0].example
+
+
 def test_each_open_descriptor_reports_a_failed_sync_once(tmp_path: Path) -> None:
     disk = fresh(tmp_path)
     other, closed, unrelated = (disk.open(name, os.O_RDWR | os.O_CREAT) for name in "ffg")

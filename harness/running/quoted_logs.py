@@ -1,0 +1,24 @@
+"""Makes the log lines that the checker ``startup`` quotes beside a verdict fit for summaries that others read."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from checkers.liveness.startup import Startup
+from checkers.result import Result
+from harness.storage.redaction import Redactor
+
+EXAMPLE_MAX = 300
+"""how many characters of an example are kept"""
+
+
+def with_safe_examples(result: Result, directory: Path, nodes: Sequence[str]) -> Result:
+    """Return the result of ``startup`` with redacted and shortened examples, and any other as it is."""
+    if result.checker != Startup.name or not result.tolerated:
+        return result
+    redactor = Redactor([directory], public=nodes)
+    safe = [replace(one, example=redactor.text(one.example)[:EXAMPLE_MAX]) for one in result.tolerated]
+    return replace(result, tolerated=safe)
