@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from checkers.collections.kafka_commits import Commits
+from checkers.collections.kafka_commits import Commits, Fate
 from checkers.collections.kafka_cycles import CYCLES, Precedence
 from checkers.collections.kafka_delivery import Delivery, Undelivered
 from checkers.collections.kafka_log import (
@@ -48,10 +48,10 @@ from checkers.declarations import (
     Option,
     option_value,
 )
-from checkers.faults import phase_of
+from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.options import PREFILLED
+from checkers.options import FINAL_FROM, PREFILLED
 from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
@@ -61,6 +61,12 @@ VERBS = {SEND: "sent", POLL: "polled"}
 UNSEEN = "unseen"
 UNSEEN_HINT = "If the log need not deliver them, set the checker option `allow: [int-send-skip, unseen]`"
 WAIT_HINT = "If delivery takes longer, run the test again with a greater `agree_s`. "
+LOST_COMMIT, STALE = "lost-commit", "stale"
+STALE_HINT = (
+    "if a commit may reach other nodes late, state that with --promise consistency=eventual, or set the checker "
+    "option `stale_commits`"
+)
+COMMITS_KEPT = "Reads of committed offsets reflect the acknowledged commits, and no others."
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
 
 
@@ -99,7 +105,10 @@ class Kafka(Running):
         "debug-topic-partitions",
     }
     summary = "Do logs deliver every message once, in order and without gaps?"
-    guarantee = "A log delivers every acknowledged message in order, and each message has exactly one offset."
+    guarantee = (
+        "A log delivers every acknowledged message in order, each message has exactly one offset, and no "
+        "acknowledged commit is lost."
+    )
     checked_results = True
     accepts = (
         Option("allow", TEXTS, "anomalies that are counted but tolerated", ("int-send-skip",)),
@@ -116,6 +125,13 @@ class Kafka(Running):
             False,
         ),
         PREFILLED.using("whether a log may start with messages that nobody sent", False),
+        Option(
+            "stale_commits",
+            BOOLEAN,
+            "whether only each node's last final read of the committed offsets must be up to date",
+            False,
+        ),
+        FINAL_FROM,
     )
     anomalies = Anomalies(
         AnomalyType("inconsistent-offsets", "two messages were reported at one offset"),
@@ -149,9 +165,20 @@ class Kafka(Running):
         ),
         AnomalyType("int-nonmonotonic-send", "within one operation, a later send has a smaller offset"),
         AnomalyType(
-            "lost-commit", "the committed offset was lower than any commit that may have been the latest"
+            LOST_COMMIT,
+            "the committed offset was lower than any commit that may have been the latest",
+            guarantee=COMMITS_KEPT,
+            kinds={STALE: "a read of committed offsets missed an acknowledged commit"},
+            title="missed commit",
+            kind_titles={STALE: "stale read"},
+            evidence=Evidence.MISSED_WRITE,
+            lagging=True,
         ),
-        AnomalyType("unexpected-commit", "a read returned an offset above every one that was ever committed"),
+        AnomalyType(
+            "unexpected-commit",
+            "a read returned an offset above every one that was ever committed",
+            guarantee=COMMITS_KEPT,
+        ),
         *of_transactions(lambda name: name in CYCLES).types,
     )
 
@@ -172,6 +199,8 @@ class Kafka(Running):
         self._indeterminate: dict[int, tuple[Witness, list[Message]]] = {}
         """index of an invocation of unknown outcome -> the operation, and its sends with a known offset"""
         self._commits = Commits(self._report_commit_anomaly)
+        self._is_final = False
+        self._final_from = self.option("final_from")
         self._delivery = Delivery()
         self._precedence = Precedence(ww=self.option("ww_deps"))
         self._counts = dict.fromkeys(("sends", "polls", "messages_polled", "polls_subscribed"), 0)
@@ -187,6 +216,7 @@ class Kafka(Running):
     def disturbed(self, op: Op, position: int) -> None:  # noqa: ARG002
         if (phase := phase_of(op)) is not None:
             self._delivery.begin_phase(phase)
+            self._is_final |= phase == FINAL
 
     def began(self, op: Op, position: int) -> None:
         if op.f in MESSAGE_FUNCTIONS:
@@ -195,7 +225,8 @@ class Kafka(Running):
                 if message.kind == SEND:
                     self._log(message.key).add(Send(message.value, op))
         else:
-            self._commits.began(op)
+            is_marked = self._final_from is not None and op.index >= self._final_from
+            self._commits.began(op, is_final=self._is_final or is_marked)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
         self._delivery.ended(invoke, op)
@@ -488,6 +519,37 @@ class Kafka(Running):
     def _report_commit_anomaly(self, kind: str, by: Witness, text: str) -> None:
         self._report(kind, [by], f"{_describe_operation(by)} {text}")
 
+    def _report_missed_commits(self, found: Findings, tolerated: dict[str, int]) -> int:
+        """Report the reads that missed a commit, the gravest first. Return how many ``stale_commits`` excuses."""
+        excused = 0
+        for miss, fate in sorted(self._commits.fates(), key=lambda pair: pair[1].value):
+            if LOST_COMMIT in self._allowed:
+                tolerated[LOST_COMMIT] = tolerated.get(LOST_COMMIT, 0) + 1
+            elif fate is not Fate.LOST and self.option("stale_commits"):
+                excused += 1
+            elif found.room(LOST_COMMIT):
+                data = {"kind": STALE, "assumption": STALE_HINT} if fate is Fate.STALE else {}
+                cited = [op.index for op in (*miss.commit, *miss.read)]
+                found.keep(LOST_COMMIT, cited, f"{_describe_operation(miss.read)} {miss.text}", **data)
+        return excused
+
+    def _unsettled_commit(self) -> str:
+        """Say which excused read may show a lost commit, because no final read follows it; "" if none does."""
+        if LOST_COMMIT in self._allowed:
+            return ""
+        for miss, fate in self._commits.fates():
+            if fate is Fate.UNSETTLED:
+                return (
+                    f"{_describe_operation(miss.read)} {miss.text}, and no final read shows whether that commit "
+                    "was late or lost"
+                )
+        return ""
+
+    def violated(self) -> bool:
+        """Return whether a violation was found that no later op can undo."""
+        may_miss = LOST_COMMIT in self._allowed or self.option("stale_commits")
+        return super().violated() or (bool(self._commits.misses) and not may_miss)
+
     def _report(self, kind: str, by: list[Witness], text: str) -> None:
         self._record_anomaly(self.found, self._tolerated, kind, by, text)
 
@@ -504,6 +566,7 @@ class Kafka(Running):
         cycles = self._run_final_checks(
             lambda kind, by, text: self._record_anomaly(found, tolerated, kind, by, text)
         )
+        stale = self._report_missed_commits(found, tolerated)
         unseen = {key: count for key, log in self._logs.items() if (count := len(_unseen(log)))}
         unchecked = 0 if found.counts or tolerated.keys() & {UNSEEN, "lost-write"} else sum(unseen.values())
         coverage = {
@@ -515,7 +578,7 @@ class Kafka(Running):
             "tolerated": dict(sorted(tolerated.items())),
             "cycles": cycles,
         }
-        unknown = next(filter(None, map(_ambiguity, self._logs.values())), "")
+        unknown = next(filter(None, map(_ambiguity, self._logs.values())), "") or self._unsettled_commit()
         if not self._counts["messages_polled"]:
             unknown = "no message was polled"
         result = conclude(self.name, self.anomalies, found, coverage, unknown)
@@ -528,16 +591,19 @@ class Kafka(Running):
         )
         what = "an acknowledged message was never polled, but no consumer polled to the end of its log"
         never_polled = Tolerated("never-polled", 0 if unknown else unchecked, what, {"quiet": True})
-        return tolerating(result, *allowed, never_polled)
+        what = "reads of committed offsets were out of date"
+        stale_reads = Tolerated(STALE, stale, what, {"stale_commits": False}, "consistency=linearizable")
+        return tolerating(result, *allowed, never_polled, stale_reads)
 
     def guarantee_for(self, options: Mapping[str, Any]) -> str:
-        """Return the guarantee, with the anomalies that ``allow`` exempts besides the default ones."""
+        """Return the guarantee, with what ``stale_commits`` and ``allow`` exempt besides the default."""
         allowed = [kind for kind in option_value(self, options, "allow") if kind != "int-send-skip"]
-        return (
-            f"{self.guarantee} Not required: the absence of {', '.join(allowed)}."
-            if allowed
-            else self.guarantee
-        )
+        sentences = [self.guarantee]
+        if option_value(self, options, "stale_commits"):
+            sentences.append("Reads of committed offsets may be stale before the final ones.")
+        if allowed:
+            sentences.append(f"Not required: the absence of {', '.join(allowed)}.")
+        return " ".join(sentences)
 
 
 def _ambiguity(log: Log) -> str:

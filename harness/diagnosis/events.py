@@ -79,6 +79,8 @@ def operation_words(operation: Operation) -> str:
         error = error_of(operation)
         return f"{request} failed{on_node(operation)}" + (f": {error}" if error else "")
     result = operation.complete.value
+    if invoke.f == "committed" and (offsets := prose.offsets({} if result is None else result)):
+        return f"{request}{on_node(operation)} returned {offsets}"
     if invoke.f in READS or result not in (None, invoke.value):
         return f"{request}{on_node(operation)} returned {prose.plain(result)}"
     return f"{node or 'the system'} acknowledged {request}"

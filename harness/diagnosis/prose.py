@@ -64,16 +64,31 @@ def deed(op: Op) -> str:
     if op.f == "cas":
         is_pair = isinstance(op.value, list) and len(op.value) == 2
         return cut(checkers.requests.deed(op), 100) if is_pair else "the cas"
+    if op.f == "commit" and (committed := offsets(op.value)):
+        return f"the commit of {committed}"
+    if op.f == "committed":
+        return "the read of committed offsets"
     if isinstance(op.value, list | dict):
         return f"the {op.f} {plain(op.value)}" + ("" if op.key is None else f" on key {plain(op.key)}")
     return cut(checkers.requests.deed(op), 100)
 
 
+def offsets(v: Any) -> str:
+    """Format a map from the keys of logs to offsets, as in ``offset 2 for key 4``; "" for any other value."""
+    if not isinstance(v, dict) or any(type(offset) is not int for offset in v.values()):
+        return ""
+    return (
+        listing([f"offset {offset} for key {plain(key)}" for key, offset in v.items()], ITEMS_MAX)
+        or "no offset"
+    )
+
+
 def plain(v: Any) -> str:
     """Format a value for a sentence: ``null`` for None, the tail of a long list, and a mapping's fields."""
     if isinstance(v, dict):
-        fields = [f"{name} {plain(item)}" for name, item in v.items()]
-        return f"({cut(', '.join(fields[:ITEMS_MAX]), VALUE_MAX)})"
+        # A name such as 4 needs a colon, or it would look like one more value.
+        fields = [f"{name}{'' if str(name)[:1].isalpha() else ':'} {plain(item)}" for name, item in v.items()]
+        return f"({cut(', '.join(fields[:ITEMS_MAX]), VALUE_MAX)})" if v else "{}"
     if isinstance(v, list):
         items = ["\u2026", *v[1 - ITEMS_MAX :]] if len(v) > ITEMS_MAX else v
         return f"[{cut(', '.join(map(plain, items)), VALUE_MAX)}]"

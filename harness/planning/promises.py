@@ -233,6 +233,9 @@ def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, A
         options["model"] = model
     if level == LEVELS[LINEARIZABLE]:
         options["linearizable"] = True
+    is_real_time = level is not None and "G-single-realtime" in isolation.FORBIDDEN[level]
+    if promises.consistency is not None and not is_real_time and "kafka" in chosen:
+        options["stale_commits"] = True
     if promises.fresh_reads is not None:
         options["linearizable"] = promises.fresh_reads
     if promises.unacknowledged_converge is not None:

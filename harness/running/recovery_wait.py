@@ -139,7 +139,9 @@ def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
         result = checkers.create(checker).check(Record(ledger.ops, options=options_of(planned)))
     except ValueError:  # the run's own check reports a malformed history
         return False
-    return bool(result.anomalies) and all(anomaly.type in lagging for anomaly in result.anomalies)
+    # A read that is known to have been stale stays a violation, however long the run waits.
+    may_heal = (anomaly.type in lagging and anomaly.facts.kind != "stale" for anomaly in result.anomalies)
+    return bool(result.anomalies) and all(may_heal)
 
 
 def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:

@@ -87,6 +87,7 @@ CASES = [
     ("75-", "history.jsonl", ["--option", 'initial={"x": 100, "y": 250}'], (0,), ""),
     ("76-", "history.jsonl", ["--model", "snapshot-isolation"], (1,), "lost-update"),
     ("77-", "history.edn", ["--model", "cas-register"], (1,), "compare-and-set"),
+    ("102-", "history.jsonl", ["--workload", "kafka"], (1,), "commit of offset 2"),
 ]
 
 
