@@ -36,7 +36,7 @@ from checkers.declarations import (
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.options import UNACKNOWLEDGED_CONVERGE, diverged
+from checkers.options import FINAL_FROM, UNACKNOWLEDGED_CONVERGE, diverged
 from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
@@ -72,6 +72,7 @@ class Bank(Running):
         Option("total_amount", AMOUNT, "Jepsen's name for `total`"),
         Option("negative_balances", BOOLEAN, "whether an account may be overdrawn", False),
         UNACKNOWLEDGED_CONVERGE,
+        FINAL_FROM,
     )
     anomalies = Anomalies(
         AnomalyType("unknown-account", "a read shows an account that does not exist"),
@@ -100,6 +101,7 @@ class Bank(Running):
         """whether the total comes from a read that may have met a transfer"""
         self._early: list[tuple[Op, Op, dict[str, Any]]] = []
         self._overdrawn = 0
+        self._final_from = self.option("final_from")
         self._negative = self.option("negative_balances")
         opening = self.options.get("balance")
         converge_all = self.option("unacknowledged_converge")
@@ -116,6 +118,9 @@ class Bank(Running):
             self._expected.finish(position)
 
     def began(self, op: Op, position: int) -> None:
+        if self._expected is not None and self._final_from is not None and op.index >= self._final_from:
+            self._expected.finish(position - 1)
+            self._final_from = None
         if self._total is None and op.f != "read":
             self._is_doubtful = True
         if self._expected is not None and op.f == "transfer":

@@ -48,7 +48,7 @@ class LongFork(Running):
     guarantee = f"{SAME_ORDER} {NONE_LOST}"
     checked_results = True
     initial_state = "nil"
-    accepts = (shared.INITIAL,)
+    accepts = (shared.INITIAL, shared.FINAL_FROM)
     anomalies = Anomalies(
         AnomalyType(
             "long-fork",
@@ -86,6 +86,7 @@ class LongFork(Running):
         self._acknowledged: dict[Hashable, tuple[Op, Op]] = {}
         """key -> the invocation and completion of its write"""
         self._is_final = False
+        self._final_from = self.option("final_from")
         self._missing: dict[tuple[Hashable, str | None], tuple[Any, Op, Op]] = {}
         """(key, node) -> the key, and the node's last final read of it, if that lacked the acknowledged write"""
 
@@ -93,6 +94,7 @@ class LongFork(Running):
         self._is_final |= phase_of(op) == FINAL
 
     def began(self, op: Op, position: int) -> None:  # noqa: ARG002
+        self._is_final |= self._final_from is not None and op.index >= self._final_from
         for kind, key, value in micro_ops(op):
             if kind != R:
                 name = identity(key)
@@ -131,10 +133,11 @@ class LongFork(Running):
 
     def _read(self, invoke: Op, op: Op, found: dict[Hashable, tuple[Any, Any]]) -> None:
         self._reads += 1
+        is_final = self._is_final and invoke.index >= (self._final_from or 0)
         for name, (key, value) in found.items():
             if value is not None and name not in self._twice:
                 self._judge_value(invoke, op, key, value)
-            if self._is_final and name in self._acknowledged:
+            if is_final and name in self._acknowledged:
                 self._missing.pop((name, invoke.node), None)
                 if value is None and self._acknowledged[name][1].index < invoke.index:
                     self._missing[name, invoke.node] = key, invoke, op

@@ -111,6 +111,7 @@ class Convergence(Running):
         shared.UNACKNOWLEDGED_CONVERGE,
         shared.REPLICATION_S,
         shared.NODES,
+        shared.FINAL_FROM,
     )
     anomalies = Anomalies(
         AnomalyType(
@@ -133,6 +134,7 @@ class Convergence(Running):
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None
+        self._final_from = self.option("final_from")
         # Key -> node -> its latest read in the final phase.
         self._last: dict[bytes, dict[str, Operation]] = {}
         self._round: defaultdict[bytes, dict[int | str, Operation]] = defaultdict(dict)
@@ -176,7 +178,8 @@ class Convergence(Running):
             self._healed = op.time
 
     def began(self, op: Op, position: int) -> None:
-        del position
+        if self._final is None and self._final_from is not None and op.index >= self._final_from:
+            self._final = position - 1
         if op.f == "remove":
             self._elements[identity(op.key)].removed.add(identity(op.value))
         elif op.f == "read":
@@ -205,6 +208,8 @@ class Convergence(Running):
             self._added(invoke, op)
         elif invoke.f == "read":
             node = op.node if op.node is not None else invoke.node
+            if node is None and self._final_from is not None:
+                node = who(invoke)  # Jepsen's histories name no nodes, and each client stays with one
             if node is not None:
                 self._read(node, Operation(invoke, begin, op, end))
 
@@ -449,7 +454,7 @@ def _parts(operation: Operation, ordered: bool) -> tuple[bytes, ...]:
 
 
 def _node(read: Operation) -> str:
-    return str(read.node)
+    return read.node or who(read.invoke)
 
 
 def _divergence(key: bytes, reads: list[Operation], ordered: bool, updates: list[InFlight]) -> Anomaly | None:

@@ -81,6 +81,7 @@ class Crdt(Running):
             False,
         ),
         shared.UNACKNOWLEDGED_CONVERGE,
+        shared.FINAL_FROM,
         Option(
             "prefilled",
             BOOLEAN,
@@ -135,6 +136,7 @@ class Crdt(Running):
         self._keys: dict[Hashable, _Key] = {}
         self._functions: set[str] = set()
         self._final: int | None = None
+        self._final_from = self.option("final_from")
         self._monotonic = self.option("monotonic_replicas") and asked in (LWW, *SETS)
         self._converge_all = self.option("unacknowledged_converge")
         self._reads = 0
@@ -153,6 +155,8 @@ class Crdt(Running):
             self._final = position
 
     def began(self, op: Op, position: int) -> None:
+        if self._final is None and self._final_from is not None and op.index >= self._final_from:
+            self._final = position - 1
         key = self._of(op.key)
         if op.f == "read":
             return
@@ -175,6 +179,8 @@ class Crdt(Running):
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         key = self._of(invoke.key)
         node = op.node if op.node is not None else invoke.node
+        if node is None and self._final_from is not None:
+            node = who(invoke)  # Jepsen's histories name no nodes, and each client stays with one
         if key.regressions is not None and op.type == "ok" and node is not None:
             self._follow(key.regressions, Step(node, invoke, begin, op, end))
         if invoke.f != "read":
