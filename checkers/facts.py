@@ -23,6 +23,7 @@ class Part(msgspec.Struct):
     key: Any = None
     why: str = ""
     ops: list[int] = []
+    reader: int | None = None  # an operation outside the cycle whose read reveals the dependency
 
 
 class Facts(msgspec.Struct, frozen=True):

@@ -8,8 +8,6 @@ agree on one order of the appends.
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
 from checkers.columns import Int32, Int64
@@ -17,7 +15,7 @@ from checkers.formatting import who
 from checkers.result import Result
 from checkers.txn import isolation
 from checkers.txn.cycles import search
-from checkers.txn.descriptions import AnomalyBuilder, named, shown
+from checkers.txn.descriptions import AnomalyBuilder, Reason, named, shown
 from checkers.txn.graph import WR, WW, build
 from checkers.txn.kinds import Edge
 from checkers.txn.list_append import NonCycleAnomalies, unknown_lists
@@ -170,14 +168,13 @@ class _Reasons:
         self._micro = micro
         self._reads_from = reads_from
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
         reads_from, micro = self._reads_from, self._micro
         if edge[2] == WR:
             m = int(reads_from.reads[reads_from.read(edge[1], edge[0])])
             key = micro.key_of(m)
-            return (
-                f"{first} appended to {named(key)}, and {second} read that key as {self._shown(m, edge)}",
-                key,
+            return Reason(
+                f"{first} appended to {named(key)}, and {second} read that key as {self._shown(m, edge)}", key
             )
         at = _successive(reads_from)
         at = at[(reads_from.by[at] == edge[0]) & (reads_from.by[at + 1] == edge[1])]
@@ -185,7 +182,7 @@ class _Reasons:
         reader = micro.operation(int(micro.txn[m]))
         seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {named(micro.key_of(m))}"
         order = f"which shows that {first} appended before {second}"
-        return f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m)
+        return Reason(f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m), int(micro.txn[m]))
 
     def _shown(self, m: int, edge: Edge) -> str:
         """Format the list of read ``m``, shortened to its tail and what the transactions of ``edge`` appended."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from checkers.formatting import moment, seconds, who
 from checkers.micro_ops import micro_ops as micro_ops_of
@@ -84,11 +84,19 @@ def describe(operation: Operation) -> str:
     return f"{where}, {span(operation)}{ops}: {micro_ops(operation)}"
 
 
+class Reason(NamedTuple):
+    """A ``clause`` that explains an edge, and its key. ``reader`` is a transaction whose read reveals the edge."""
+
+    clause: str
+    key: Any
+    reader: int | None = None
+
+
 class Reasons(Protocol):
     """The interface for explaining, in a report, why a dependency edge exists."""
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
-        """Return a clause explaining ``edge``, and its key. ``first`` and ``second`` are names such as T1 and T2."""
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
+        """Explain ``edge``. ``first`` and ``second`` are names such as T1 and T2."""
         ...
 
 
@@ -110,7 +118,7 @@ class AnomalyBuilder:
         keys: list[Any] = []
         for edge, operation in zip(cycle.edges, operations, strict=True):
             first, second, name = names[edge[0]], names[edge[1]], CLASS_NAMES[edge[2]]
-            why, key = self._because(edge, first, second)
+            why, key, reader = self._because(edge, first, second)
             parts.append(f"{why}, so {first} < {second} ({name}).")
             keys += [] if key is None else [key]
             drawn.append(
@@ -125,6 +133,8 @@ class AnomalyBuilder:
                     "why": why,
                 }
             )
+            if reader is not None and reader not in numbers:
+                drawn[-1]["reader"] = self._micro.operation(reader).invoke.index
         circle = " < ".join(names[n] for n in [*numbers, numbers[0]])
         data: dict[str, Any] = {
             "txns": [o.indexes() for o in operations],
@@ -154,17 +164,16 @@ class AnomalyBuilder:
         named = [indexes(self._micro, [n]) for n in txns]
         return Anomaly(kind, indexes(self._micro, txns), explanation=words, data={"key": key, "txns": named})
 
-    def _because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def _because(self, edge: Edge, first: str, second: str) -> Reason:
         a, b, cls = edge
         if cls == PROCESS:
             process = self._micro.operation(a).invoke.process
-            return f"client {process} executed {first} before {second}", None
+            return Reason(f"client {process} executed {first} before {second}", None)
         if cls == RT:
             done = self._micro.operation(a).completion
             assert done is not None
             began = self._micro.operation(b).invoke
-            return (
-                f"{first} completed at {moment(done)}, before {second} was invoked at {moment(began)}",
-                None,
+            return Reason(
+                f"{first} completed at {moment(done)}, before {second} was invoked at {moment(began)}", None
             )
         return self._reasons.because(edge, first, second)

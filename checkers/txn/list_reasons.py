@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from checkers.formatting import who
-from checkers.txn.descriptions import named, shown, text
+from checkers.txn.descriptions import Reason, named, shown, text
 from checkers.txn.graph import RWS, WR
 from checkers.txn.kinds import Edge
 from checkers.txn.lists import Lists
@@ -19,7 +17,7 @@ class ListReasons:
         self._lists = lists
         self._micro = lists.micro
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
         a, b, cls = edge
         if cls == WR:
             return self._wr(a, b, first, second)
@@ -45,7 +43,7 @@ class ListReasons:
                 return m
         return -1
 
-    def _ww(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
+    def _ww(self, a: int, b: int, first: str, second: str) -> Reason:
         micro, lists = self._micro, self._lists
         for m in micro.of(b):
             if micro.f[m] != APPEND:
@@ -60,22 +58,23 @@ class ListReasons:
                 seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {shown(micro.value_of(top), one, two)}"
                 where = " after it" if read else ", which was never read"
                 done = f"{first} appended {text(one)} to {named(name)} and {second} appended {text(two)}"
-                return f"{done}{where}: {seen}", name
+                return Reason(f"{done}{where}: {seen}", name, int(micro.txn[top]))
         raise AssertionError("every ww edge must have a reason")
 
-    def _wr(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
+    def _wr(self, a: int, b: int, first: str, second: str) -> Reason:
         micro = self._micro
         for m in self._reads(b):
             before = int(self._lists.before[self._place(m)])
             if before >= 0 and micro.txn[before] == a:
                 name = micro.key_of(m)
-                return (
+                return Reason(
                     f"{first} appended {text(micro.value_of(before))} to {named(name)} and {second} read that key as "
-                    f"{self._seen(m)}"
-                ), name
+                    f"{self._seen(m)}",
+                    name,
+                )
         raise AssertionError("every wr edge must have a reason")
 
-    def _rw(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
+    def _rw(self, a: int, b: int, first: str, second: str) -> Reason:
         micro = self._micro
         for m in self._reads(a):
             key, name = int(micro.key[m]), micro.key_of(m)
@@ -84,7 +83,7 @@ class ListReasons:
                 after = self._unread(b, key)
             if after >= 0 and micro.txn[after] == b:
                 missed = f"did not see {text(micro.value_of(after))}, which {second} appended"
-                return f"{first} read {named(name)} as {self._seen(m)} and {missed}", name
+                return Reason(f"{first} read {named(name)} as {self._seen(m)} and {missed}", name)
         raise AssertionError("every rw edge must have a reason")
 
     def _seen(self, m: int) -> str:

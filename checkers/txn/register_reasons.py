@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
 from checkers.columns import OK
 from checkers.formatting import who
-from checkers.txn.descriptions import named, text
+from checkers.txn.descriptions import Reason, named, text
 from checkers.txn.evidence import LINEARIZABLE, SEQUENTIAL, WFR, Pairs, Source, Touches, touches, used_pairs
 from checkers.txn.graph import RWS, WR
 from checkers.txn.kinds import Edge
@@ -29,7 +27,7 @@ class RegisterReasons:
         self.steps: dict[Edge, Step] = {}
         """inferred edge -> its reason (checkers/txn/weighing.py)"""
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
         a, b, cls = edge
         if edge in self.steps:
             return self._step(self.steps[edge], a, first, second)
@@ -48,14 +46,14 @@ class RegisterReasons:
         write = int(self._found.writer[self._found.version[read]])
         return int(self._micro.txn[write]) if write >= 0 else -1
 
-    def _wr(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
+    def _wr(self, a: int, b: int, first: str, second: str) -> Reason:
         for m in self._reads(b):
             if self._writer(m) == a:
                 key, value = self._micro.key_of(m), text(self._micro.value_of(m))
-                return f"{first} wrote {value} to {named(key)} and {second} read it", key
+                return Reason(f"{first} wrote {value} to {named(key)} and {second} read it", key)
         raise AssertionError("every wr edge must have a reason")
 
-    def _over(self, a: int, b: int, first: str, second: str, *, reading: bool) -> tuple[str, Any]:
+    def _over(self, a: int, b: int, first: str, second: str, *, reading: bool) -> Reason:
         """Explain an rw or ww edge: transaction ``a`` read (if ``reading``) or wrote a version, and ``b`` wrote a
         later one. ``first`` and ``second`` are their display names. Returns the text and the key.
         """
@@ -70,7 +68,7 @@ class RegisterReasons:
                     continue
                 key, seen, new = micro.key_of(m), text(micro.value_of(m)), text(micro.value_of(other))
                 if initial:
-                    return (
+                    return Reason(
                         f"{first} read {named(key)} as {seen}, before {second} or any other transaction wrote to it",
                         key,
                     )
@@ -80,10 +78,10 @@ class RegisterReasons:
                     else f"{first} wrote {seen} to {named(key)}"
                 )
                 evidence = self._evidence(one, two, b, second)
-                return f"{did} and {second} wrote {new}, which is a later version ({evidence})", key
+                return Reason(f"{did} and {second} wrote {new}, which is a later version ({evidence})", key)
         raise AssertionError("every edge between versions must have a reason")
 
-    def _step(self, step: Step, a: int, first: str, second: str) -> tuple[str, Any]:
+    def _step(self, step: Step, a: int, first: str, second: str) -> Reason:
         """Explain an edge inferred by this rule: if R read a key from W, any other writer of that key must precede W
         or follow R. Returns the text and the key.
         """
@@ -98,14 +96,17 @@ class RegisterReasons:
             if edge in self.steps:
                 path += f"; {self._step(self.steps[edge], edge[0], one, two)[0]}, so {one} < {two}"
         if a == read.reader:
-            return (
+            return Reason(
                 f"{first} read {named(key)} as {value} (written by {self._who(read.writer)}), and {second} must "
-                f"have written a later version of that key ({path})"
-            ), key
-        return (
+                f"have written a later version of that key ({path})",
+                key,
+            )
+        return Reason(
             f"{first} must have written {named(key)} before {self._who(read.reader)} read "
-            f"{second}'s value {value} from that key ({path})"
-        ), key
+            f"{second}'s value {value} from that key ({path})",
+            key,
+            read.reader,
+        )
 
     def _ordered(self, one: int, two: int) -> bool:
         code = one * self._found.versions + two

@@ -13,12 +13,11 @@ A cycle of edges inferred in this way proves that no valid write order exists.
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any
 
 import numpy as np
 
 from checkers.txn.cycles import Cycle, Found, search
-from checkers.txn.descriptions import Reasons, named
+from checkers.txn.descriptions import Reason, Reasons, named
 from checkers.txn.graph import FAN, RWS, WW, Graph, components
 from checkers.txn.isolation import VARIANTS
 from checkers.txn.kinds import LEVELS, Edge
@@ -74,7 +73,7 @@ class Snapshots:
         name = NAME + next(suffix for suffix in reversed(VARIANTS) if cycle.name.endswith(suffix))
         return Found([Cycle(name, cycle.edges)], Counter([name]), found.cyclic, complete=True)
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
         if edge not in self._missed:
             return self._reasons.because(edge, first, second)
         missed, key = self._missed[edge]
@@ -82,7 +81,7 @@ class Snapshots:
         name = self._micro.key_of(m)
         why = self._reasons.because(missed, first, second)[0]
         seen = f"if {second} had written that key first, {first} would have seen all of {second}'s writes"
-        return f"{why}. Both transactions wrote {named(name)}; {seen}", name
+        return Reason(f"{why}. Both transactions wrote {named(name)}; {seen}", name)
 
 
 def _missed(graph: Graph, txn: int) -> list[Edge]:

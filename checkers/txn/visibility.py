@@ -24,7 +24,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Any
 
 import numpy as np
 
@@ -33,7 +32,7 @@ from checkers.formatting import who
 from checkers.kernels import view
 from checkers.kernels import visibility as kernel
 from checkers.txn.cycles import KEPT_MAX, Cycle, Found, search
-from checkers.txn.descriptions import Reasons, named, shown, text
+from checkers.txn.descriptions import Reason, Reasons, named, shown, text
 from checkers.txn.graph import PROCESS, RW, WR, WW, Graph
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro
@@ -102,7 +101,7 @@ class Visibility:
         known[some] = past.knows(writer[some], reads_from.by[reads_from.high[read[some]] - 1])
         return writer[known], read[known]
 
-    def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
+    def because(self, edge: Edge, first: str, second: str) -> Reason:
         if edge not in self._because:
             return self._reasons.because(edge, first, second)
         micro, read = self._micro, self._because[edge]
@@ -112,14 +111,16 @@ class Visibility:
             value = value[: int(self._reads_from.shows[read])]
         seen = f"read {named(key)} as {shown(value) if isinstance(value, list) else text(value)}"
         if edge[2] == WR:
-            return f"{first} wrote to {named(key)}, and {second} {seen}", key
+            return Reason(f"{first} wrote to {named(key)}, and {second} {seen}", key)
         if edge[2] == RW:
-            return f"{first} {seen} and did not see {second}'s write to that key", key
+            return Reason(f"{first} {seen} and did not see {second}'s write to that key", key)
         operation = micro.operation(int(micro.txn[m]))
         reader = f"{who(operation.invoke)} (op {operation.indexes()[-1]})"
-        return (
-            f"{reader} {seen} (written by {second}) after observing {first}, which also wrote that key"
-        ), key
+        return Reason(
+            f"{reader} {seen} (written by {second}) after observing {first}, which also wrote that key",
+            key,
+            int(micro.txn[m]),
+        )
 
     def _judge(
         self,

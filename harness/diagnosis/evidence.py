@@ -30,6 +30,8 @@ from harness.diagnosis.roles import LOOKS
 
 ESSENTIAL_MAX = 4
 """the evidence leaves at least one of a summary's five events for a fault"""
+REVEALING_MAX = 2
+"""of a long cycle's essential events, so many are reserved for the reads that reveal it"""
 UNANSWERED_MIN = 3
 """a node that leaves this many messages without a reply counts as silent"""
 
@@ -160,10 +162,19 @@ def _transactions(worst: Incident) -> dict[str, Operation]:
 
 
 def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults: int) -> Proof:
-    events = [
-        at_operation(one, transaction_words(f"transaction {name}", one, worst.keys))
+    named = {
+        name: at_operation(one, transaction_words(f"transaction {name}", one, worst.keys))
         for name, one in transactions.items()
-    ]
+    }
+    readers = [at_operation(one, _reader_words(one, worst)) for one in worst.readers]
+    # If not all fit, the reads that reveal the anomaly matter most. Without a cycle, the reader comes last.
+    missing = (
+        [part.txn for part in worst.facts.cycle if part.edge == "rw"] if worst.facts.cycle else [*named][-1:]
+    )
+    events = [*named.values(), *readers]
+    if len(events) > ESSENTIAL_MAX:
+        revealing = [*(named[name] for name in missing if name in named), *readers]
+        events = list(dict.fromkeys([*revealing[:REVEALING_MAX], *events]))
     if edges := worst.facts.cycle:
         reasons = [edge.why for edge in edges[:ESSENTIAL_MAX] if edge.why]
         if len(edges) > ESSENTIAL_MAX:
@@ -179,6 +190,12 @@ def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults
     if len(events) + faults < 3 and first.stop is not None:
         further = [at_invocation(first, f"transaction {name}")]
     return Proof(events[:ESSENTIAL_MAX], further, details)
+
+
+def _reader_words(reader: Operation, worst: Incident) -> str:
+    if reader.invoke.f in READS:
+        return operation_words(reader)
+    return transaction_words(f"client {reader.invoke.process}'s transaction", reader, worst.keys)
 
 
 # --- violations in the trace --------------------------------------------------------------------------------

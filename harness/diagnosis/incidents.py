@@ -73,6 +73,8 @@ class Incident(msgspec.Struct):
     """All nodes of the run."""
     silence: Silence | None = None
     """The whole period of the outage, if this is the worst anomaly."""
+    readers: list[Operation] = []
+    """the reads outside a dependency cycle that reveal it, possibly long after the damage"""
 
     @property
     def is_outage(self) -> bool:
@@ -130,7 +132,9 @@ class Incident(msgspec.Struct):
     @property
     def ops(self) -> list[int]:
         """Return the history indexes of the operations that prove the anomaly."""
-        return [index for operation in self.operations for index in history_indexes(operation)]
+        return [
+            index for operation in (*self.operations, *self.readers) for index in history_indexes(operation)
+        ]
 
     @property
     def marks(self) -> list[tuple[int, str]]:
@@ -159,9 +163,15 @@ def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]
     """Return the history indexes and the trace indexes that the anomalies cite as evidence."""
     anomalies = [anomaly for result in results for anomaly in result.anomalies]
     return (
-        frozenset(index for anomaly in anomalies for index in anomaly.op_indexes),
+        frozenset(
+            index for anomaly in anomalies for index in (*anomaly.op_indexes, *_readers(anomaly.facts))
+        ),
         frozenset(index for anomaly in anomalies for index in anomaly.trace_indexes),
     )
+
+
+def _readers(facts: Facts) -> list[int]:
+    return sorted({part.reader for part in facts.cycle if part.reader is not None})
 
 
 def blamed(case: Case) -> list[Result]:
@@ -254,6 +264,7 @@ def _locate(
         wrong=None if wrong is None else wrong.invoke.index,
         keys=_keys(facts),
         nodes=case.nodes,
+        readers=[operations[index] for index in _readers(facts) if index in operations],
     )
 
 
