@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 REMARK_BUDGET_S = 2.0
 REMARK_OPS_MAX = 100_000
 """limits of a check that only adds a remark"""
+NONE: Options = MappingProxyType({})
 
 
 class Checked(NamedTuple):
@@ -32,7 +33,7 @@ class Checked(NamedTuple):
     unused: Sequence[Unused] = ()
     notes: tuple[str, ...] = ()
     error: Exception | None = None
-    options: Options = MappingProxyType({})
+    options: Options = NONE
     """the options of the reader and the checkers"""
 
     @property
@@ -55,19 +56,22 @@ def settle(attempt: Attempt, options: Options) -> Checked:
     return found
 
 
-def _settled(attempt: Attempt, options: Options, found: Checked, *, remarks: bool = True) -> Checked:
+def _settled(
+    attempt: Attempt, options: Options, found: Checked, *, remarks: bool = True, assumed: Options = NONE
+) -> Checked:
+    """``assumed`` is the part of ``options`` that the user did not give, and that a proposed command must repeat."""
     notes: list[str] = []
     for part in sorted(found.unused, key=lambda part: part.then.value):
         if found.verdict not in part.could_change:
             notes += [] if part.then is Then.HINT or part.quiet else [part.what]
         elif part.then in (Then.TELL, Then.HINT):
-            notes += _remark(attempt, options, found, part) if remarks else []
+            notes += _remark(attempt, options, found, part, assumed) if remarks else []
         elif part.then in (Then.USE, Then.TRY):
-            if (used := _used(attempt, options, part, remarks=remarks)) is not None:
+            if (used := _used(attempt, options, part, assumed, remarks=remarks)) is not None:
                 return used
             found = _withheld(found, options, part, part.readings[0])
         elif part.then is Then.SHOW:
-            used = _used(attempt, options, part, remarks=True) if remarks else None
+            used = _used(attempt, options, part, assumed, remarks=True) if remarks else None
             if used is not None and used.verdict == found.verdict:
                 return used
         elif not part.readings:
@@ -79,18 +83,22 @@ def _settled(attempt: Attempt, options: Options, found: Checked, *, remarks: boo
     return found._replace(notes=tuple(dict.fromkeys((*found.notes, *notes))))
 
 
-def _tried(attempt: Attempt, options: Options, *, remarks: bool = False) -> Checked | None:
+def _tried(
+    attempt: Attempt, options: Options, *, remarks: bool = False, assumed: Options = NONE
+) -> Checked | None:
     try:
-        return _settled(attempt, options, attempt(options), remarks=remarks)
+        return _settled(attempt, options, attempt(options), remarks=remarks, assumed=assumed)
     except ValueError:
         return None
 
 
-def _used(attempt: Attempt, options: Options, part: Unused, *, remarks: bool) -> Checked | None:
+def _used(
+    attempt: Attempt, options: Options, part: Unused, assumed: Options, *, remarks: bool
+) -> Checked | None:
     """Return the check that uses ``part``, or None if no reading explains it."""
     chosen = None
     for reading in part.readings:
-        other = _tried(attempt, merged(options, reading), remarks=remarks)
+        other = _tried(attempt, merged(options, reading), remarks=remarks, assumed=merged(assumed, reading))
         if other is None and chosen is None:
             break  # the likeliest reading was rejected, so no other may make the history invalid
         if other is not None and (other.verdict == "valid" or (chosen is None and part.then is not Then.TRY)):
@@ -128,12 +136,14 @@ def _differing(
     return next(differing, None)
 
 
-def _remark(attempt: Attempt, options: Options, found: Checked, part: Unused) -> list[str]:
+def _remark(attempt: Attempt, options: Options, found: Checked, part: Unused, assumed: Options) -> list[str]:
     is_too_long = len(found.history) > REMARK_OPS_MAX
     if part.readings and not is_too_long:
         limited = {**options, "budget_s": min(options.get("budget_s", REMARK_BUDGET_S), REMARK_BUDGET_S)}
         if (other := _differing(attempt, limited, found, part.readings)) is not None:
-            return [f"{part.what}: with {flags(options, other[0])} the history is {other[1]}"]
+            return [
+                f"{part.what}: with {flags(options, merged(assumed, other[0]))} the history is {other[1]}"
+            ]
     if part.then is Then.HINT and not (is_too_long and found.verdict == "valid"):
         return []
     return [part.what + (f"; see {flags(options, part.readings[0])}" if part.readings else "")]

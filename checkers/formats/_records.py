@@ -125,6 +125,7 @@ class _Reader:
         """Reject a file that has none of these roles, and propose the fields for a call and a return."""
         if any(role in self._names for role in roles):
             return
+        self._reject_unreadable_times(lines)
         names = {name: item for _, record in lines[::-1] for name, item in record.items() if item}
         rest = {name: item for name, item in names.items() if self._roles.get(name, "time") == "time"}
         parsed = {name: _times.parsed(item) for name, item in rest.items() if sense_of(name) != "metadata"}
@@ -140,6 +141,20 @@ class _Reader:
         advice += f"; to map them, pass {option}" if more else ""
         what = f"no op has a {roles[0]} field: {EXPECTED}; {advice}"
         fail_at(self._path, lines[0][0] if lines else 1, what)
+
+    def _reject_unreadable_times(self, lines: Sequence[tuple[int, Record]]) -> None:
+        """Reject a field that has the name of a call or return time, and digits in an unknown notation."""
+        for line, record in lines:
+            for name, item in record.items():
+                role, _ = time_of(name.rpartition(".")[2]) or (None, None)
+                is_numeric = isinstance(item, str) and item.strip()[:1].isdigit()
+                if (
+                    role in ("call", "return")
+                    and name not in self._roles
+                    and is_numeric
+                    and _times.parsed(item) is None
+                ):
+                    fail_at(self._path, line, _times.unreadable(name, item))
 
     def _get(self, record: Record, role: str) -> Any:
         """Return the value of the record's field with this role. Of several, prefer one that is not empty."""
@@ -310,8 +325,7 @@ class _Reader:
         for (line, record), names in zip(ops, given, strict=True):
             for name in filter(None, names):
                 if (time := _times.parsed(record[name], units[name])) is None:
-                    what = f"expected `{name}` to be a number or an ISO 8601 date, got {record[name]!r:.40}"
-                    fail_at(self._path, line, what)
+                    fail_at(self._path, line, _times.unreadable(name, record[name]))
                 times.append(time)
                 texts.append((line, record[name]))
         grouped = [(line, text) for line, text in texts if isinstance(text, str) and _GROUPED.fullmatch(text)]

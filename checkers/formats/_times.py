@@ -19,6 +19,7 @@ _DATE = re.compile(
     r"(?:(\d{4})[-/](\d\d)[-/](\d\d)[T ])?(\d\d?):(\d\d):(\d\d)(?:[.,](\d{1,18}))? ?(Z|[+-]\d\d:?(?:\d\d)?)?"
     r"(?: [A-Z]{3,5})?(?: m=\S+)?"
 )
+_SEPARATED = re.compile(r"-?\d{1,3}(?:[,.'\u2019_\s]\d{3})+(?:[.,]\d+)?")
 
 
 class Time(NamedTuple):
@@ -46,6 +47,13 @@ def parsed(value: Any, unit: int | None = None) -> Time | None:
         except ValueError:
             return None
     return None
+
+
+def unreadable(name: str, value: Any) -> str:
+    """Say that the field ``name`` holds no time. With thousands separators, ``1,002`` would be ambiguous."""
+    what = f"expected `{name}` to be a number or an ISO 8601 date, got {value!r:.40}"
+    is_separated = isinstance(value, str) and _SEPARATED.fullmatch(value.strip())
+    return f"{what}; export the times without thousands separators" if is_separated else what
 
 
 def nanoseconds(times: Sequence[Time]) -> list[int]:
