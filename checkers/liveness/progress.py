@@ -80,7 +80,7 @@ class Progress(Running):
         AnomalyType("slow-after-heal", "throughput fell below a tenth of its level before the faults"),
         AnomalyType(
             "dead-node",
-            "requests to one node kept failing after the last heal, while others were served",
+            "requests to one node kept failing until the end of the run, while others were served",
             evidence=Evidence.OUTAGE,
         ),
         AnomalyType(

@@ -62,6 +62,8 @@ class Case(msgspec.Struct, kw_only=True):
     """whether a third-party system was checked without knowing how long it takes to recover"""
     sends_malformed: bool = False
     """whether the nodes were sent malformed requests after the last operation"""
+    delivered: int = 0
+    """how many messages the nodes received from each other; 0 if that was not counted"""
     is_run: bool = True
     """True for a run made by the harness, False for an imported history."""
     is_timed: bool = True
@@ -115,7 +117,8 @@ def of_run(run: Run) -> Case:
     shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
     system = recorded_system(run.spec, run.made_by)
     bug = system.bugs.get(str(run.spec.get("bug")))
-    means = mapping(mapping(run.summary.get("world")).get("means"))
+    world = mapping(run.summary.get("world"))
+    means = mapping(world.get("means"))
     # A run with generated operations was found by trying seeds, and may fail alike without one of its faults.
     is_reseeded = shrunk is not None and "invalid" in shrunk.without and not run.spec.get("operations")
     tolerance = mapping(run.made_by.get(CHECKER_OPTIONS)).get("may_lie")
@@ -145,6 +148,7 @@ def of_run(run: Run) -> Case:
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
         is_led=system.forwards,
         sends_malformed=bool(mapping(run.spec.get("options")).get("malformed")),
+        delivered=delivered if isinstance(delivered := world.get("delivered"), int) else 0,
     )
 
 

@@ -15,6 +15,20 @@ from nemeses.family import HONESTY
 from nemeses.phrases import were
 from nemeses.types import upgrade
 
+FLOOD_PER_REQUEST, FLOOD_PER_NODE_S = 200, 1000
+"""A flood exceeds both: heartbeats alone are many per request in a quiet run, and a busy run has many per second."""
+
+
+def flood(case: Case) -> str:
+    """Say so if the nodes exchanged far more messages than the requests explain; else return ""."""
+    requests, node_seconds = len(case.operations), len(case.nodes) * case.end / prose.SECOND
+    if not requests or case.delivered <= max(FLOOD_PER_REQUEST * requests, FLOOD_PER_NODE_S * node_seconds):
+        return ""
+    return (
+        f"The nodes flooded each other with {case.delivered:,} messages, {case.delivered // requests:,} for each "
+        "request. They may be forwarding or answering messages endlessly."
+    )
+
 
 def cause(case: Case, found: Findings) -> str:
     """Return what is known about the part of the faults, or "" if that is nothing."""

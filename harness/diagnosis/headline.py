@@ -12,7 +12,7 @@ import msgspec
 
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.cause import byzantine, cause, unlisted_faults
+from harness.diagnosis.cause import byzantine, cause, flood, unlisted_faults
 from harness.diagnosis.event_descriptions import with_plain_ids, with_plain_timestamps
 from harness.diagnosis.events import Event
 from harness.diagnosis.extent import describe_anomalies
@@ -150,7 +150,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
         broken=broken,
         events=told.events,
         details=details,
-        cause=cause(case, found),
+        cause=f"{cause(case, found)} {flood(case)}".strip(),
         unlisted=unlisted_faults(case, found, told.faults),
         byzantine=byzantine(case, found.faults),
         logged=told.logged,
