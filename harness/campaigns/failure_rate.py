@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from math import ceil, floor, log10
 
 import numpy as np
 
 from harness.campaigns.journal_entry import Entry
+from nemeses.phrases import count
 
 SURE = 0.95
 USEFUL_BOUND = 0.25
@@ -15,8 +16,20 @@ USEFUL_BOUND = 0.25
 
 def odds(runs: Iterable[Entry]) -> str:
     """Describe the failures and rate bound of the decided runs that were expected to be valid; "" without any."""
-    judged = [run.verdict == "invalid" for run in runs if run.expect == "valid" and run.verdict != "unknown"]
-    return said(sum(judged), len(judged))
+    judged = [run for run in runs if run.expect == "valid" and run.verdict != "unknown"]
+    independent = without_repeats(judged)
+    text = said(sum(run.verdict == "invalid" for run in independent), len(independent))
+    repeats = len(judged) - len(independent)
+    return f"{text} (without {count(repeats, 'exact repeat')} of a simulated run)" if repeats else text
+
+
+def without_repeats(runs: Iterable[Entry]) -> list[Entry]:
+    """Leave out the simulated runs that repeat an earlier one, as a seed does that is listed twice."""
+    first: dict[Hashable, Entry] = {}
+    for place, run in enumerate(runs):
+        outcome = run.label, run.seed, run.verdict, run.history_sha256, run.trace_sha256
+        first.setdefault(outcome if run.history_sha256 else place, run)
+    return list(first.values())
 
 
 def said(failed: int, judged: int) -> str:

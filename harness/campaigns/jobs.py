@@ -57,6 +57,8 @@ class Job(msgspec.Struct, frozen=True):
     limits: Limits = Limits()
     delay_s: float = 0.0
     within_s: float = math.inf
+    program: str = ""
+    """what the campaign calls the run's ``bin``; by default, its file name"""
 
     @property
     def name(self) -> str:
@@ -181,7 +183,7 @@ def blank(job: Job) -> Entry:
         expect=job.planned.expect,
         folder=job.relative,
         seed=spec.seed,
-        system=Path(spec.bin).name if spec.bin else spec.system,
+        system=(job.program or Path(spec.bin).name) if spec.bin else spec.system,
         bug=spec.bug,
         workload=spec.workload,
         setting=job.planned.setting,

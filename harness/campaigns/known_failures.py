@@ -14,7 +14,7 @@ checkers and options of the shrunk failure. A hunt covers every failure that it 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
@@ -80,8 +80,10 @@ def _title(spec: RunSpec) -> str:
     return _named(spec.bin or spec.system, spec.bug)
 
 
-def _named(system: str, bug: str | None) -> str:
-    return f"{Path(system).name} with {bug}" if bug else Path(system).name
+def _named(system: str, bug: str | None, programs: Container[str] = ()) -> str:
+    """Name a system by its file name, unless it already is the campaign's name for one of its ``programs``."""
+    name = system if system in programs else Path(system).name
+    return f"{name} with {bug}" if bug else name
 
 
 def _folder(store: Store, spec: RunSpec, identity: Identity) -> tuple[Path, Failure | None]:
@@ -197,8 +199,12 @@ def recurrences(
     runs: Iterable[Entry],
     asked: Callable[[RunSpec], bool],
     now: str,
+    programs: Mapping[str, str] = {},
 ) -> list[Recurrence]:
-    """Return each known failure's status, from its attempts in ``entries``, then the new failures in ``runs``."""
+    """Return each known failure's status, from its attempts in ``entries``, then the new failures in ``runs``.
+
+    ``programs`` has the campaign's name for each ``bin``.
+    """
     tried: dict[int, list[Entry]] = {}
     for entry in entries:
         tried.setdefault(-1 - entry.cell, []).append(entry)
@@ -209,7 +215,9 @@ def recurrences(
         made = tried.get(number, [])
         own = next((entry for entry in made if entry.caught and not _shows_another(entry, one)), None)
         masking = [entry for entry in made if entry.caught and _shows_another(entry, one)]
-        same = [kind for kind in kinds if _is_known(kind, one)]
+        system = programs.get(one.spec.bin or "") or one.spec.bin or one.spec.system
+        title = _named(system, one.spec.bug, programs.values())
+        same = [kind for kind in kinds if _is_known(kind, one, title, programs.values())]
         new = [kind for kind in new if kind not in same]
         shown = same[0].example if same else None
         outcome = Recurrence(
@@ -217,7 +225,7 @@ def recurrences(
             name=one.name,
             sign=one.known.sign,
             description=str(one.known.failure),
-            system=_title(one.spec),
+            system=title,
             workload=one.spec.workload,
             since=one.known.found,
             counts=asked(one.spec),
@@ -228,8 +236,11 @@ def recurrences(
             outcome.state = "gone" if judged and not masking else "untried"
             outcome.since = one.known.gone or now
         found.append(outcome)
-        found += [replace(_new(entry), name=one.name, counts=outcome.counts) for entry in masking[:1]]
-    return [*found, *(_new(kind.example) for kind in new)]
+        found += [
+            replace(_new(entry, programs.values()), name=one.name, counts=outcome.counts)
+            for entry in masking[:1]
+        ]
+    return [*found, *(_new(kind.example, programs.values()) for kind in new)]
 
 
 def _shows_another(attempt: Entry, failure: Failure) -> bool:
@@ -238,19 +249,19 @@ def _shows_another(attempt: Entry, failure: Failure) -> bool:
     return any(known.sign in one.signs and one.contradicts(known.failure) for one in attempt.failures)
 
 
-def _is_known(kind: Distinct, failure: Failure) -> bool:
+def _is_known(kind: Distinct, failure: Failure, title: str, programs: Container[str]) -> bool:
     run = kind.example
-    return _named(run.system, run.bug) == _title(failure.spec) and any(
+    return _named(run.system, run.bug, programs) == title and any(
         map(failure.known.failure.matches, kind.forms)
     )
 
 
-def _new(run: Entry) -> Recurrence:
+def _new(run: Entry, programs: Container[str]) -> Recurrence:
     return Recurrence(
         state="new",
         sign=run.sign,
         description=str(run.failures[0]),
-        system=_named(run.system, run.bug),
+        system=_named(run.system, run.bug, programs),
         workload=run.workload,
         folder=run.folder,
     )

@@ -21,7 +21,7 @@ TREND_MAX = 10
 
 VERDICTS = "results"
 KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "effective faults")
-FAILURES = ("verdict", "group", "workload", "seed", "why", "replay")
+FAILURES = ("verdict", "group", "system", "workload", "seed", "why", "replay")
 BASELINE = ("system", "workload", "env", "verdict", "operations", "ok")
 TREND = (
     "started",
@@ -194,7 +194,15 @@ def summary(
     if bad:
         lines += [f"## Runs to investigate ({len(bad)})", ""]
         shown = [
-            [e.verdict, e.group, e.task, str(e.seed), "; ".join(filter(None, (e.why, e.also))), e.replay]
+            [
+                e.verdict,
+                e.group,
+                e.system,
+                e.task,
+                str(e.seed),
+                "; ".join(filter(None, (e.why, e.also))),
+                e.replay,
+            ]
             for e in bad[:FAILURES_MAX]
         ]
         lines += markdown_table(FAILURES, shown)

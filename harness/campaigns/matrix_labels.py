@@ -1,9 +1,12 @@
-"""Labels such as ``nodes=3`` for the cells of a campaign's matrix, without the fields that tables show as columns."""
+"""Labels that tell a campaign's cells apart: settings such as ``nodes=3``, and the names of programs."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+import os
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 SHOWN = frozenset({"system", "bin", "bug", "workload", "nemesis", "env"})
@@ -44,3 +47,12 @@ def _leaves(place: str, value: Any) -> Iterator[tuple[str, Any]]:
 def _text(value: Any, number: int) -> str:
     text = value if isinstance(value, str) else json.dumps(value, default=str)
     return text if len(text) <= TEXT_MAX else f"({number})"
+
+
+def program_names(programs: Iterable[str]) -> dict[str, str]:
+    """Label each program with its file name, or with its path if another program has that name too."""
+    paths = set(programs)
+    namesakes = Counter(Path(path).name for path in set(map(os.path.normpath, paths)))
+    return {
+        path: os.path.normpath(path) if namesakes[Path(path).name] > 1 else Path(path).name for path in paths
+    }

@@ -27,6 +27,7 @@ from harness.campaigns.junit import junit
 from harness.campaigns.known_failures import FIRST, PLACE, asks, recurrences, tries
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.markdown_summary import summary
+from harness.campaigns.matrix_labels import program_names
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
@@ -186,6 +187,7 @@ class CampaignRunner:
         if not campaign.baseline:
             self.baseline_runs = []
         self._known = known
+        self._programs = program_names(run.spec.bin for run in planned if run.spec.bin)
         self._is_partial = len({run.group for run in planned}) < len(
             {group.name for group in campaign.runs or ()}
         )
@@ -448,7 +450,8 @@ class CampaignRunner:
 
     def _job(self, run: Planned) -> Job:
         spec = self._recoveries.with_recovery_time(run.spec)
-        system = Path(spec.bin).name if spec.bin else spec.system
+        program = self._programs.get(spec.bin or "", "")
+        system = (program or Path(spec.bin).name) if spec.bin else spec.system
         parts = [spec.bug or system, spec.workload, *(spec.disturbances() or ["no-faults"])]
         if run.number <= FIRST:
             relative = f"{PLACE}/{FIRST - run.number + 1:02d}-{slug('-'.join(parts))}"
@@ -463,7 +466,7 @@ class CampaignRunner:
         self._code.starting(run.number)
         run = msgspec.structs.replace(run, spec=spec)
         within_s = self._work.within_s() + (self._work.overtime_s if run.number in self._doubtful else 0.0)
-        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s)
+        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s, program=program)
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         if isinstance(job, Batch):
@@ -514,7 +517,7 @@ class CampaignRunner:
     def recurrences(self) -> list[Recurrence]:
         """Return the status of each known failure (reproduced or not), followed by any new failures."""
         tried = [entry for number, entry in self.entries.items() if number <= FIRST]
-        return recurrences(self._known, tried, self._runs(), self.asks, utc_now())
+        return recurrences(self._known, tried, self._runs(), self.asks, utc_now(), self._programs)
 
     def asks(self, failure: RunSpec) -> bool:
         """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from harness.campaigns.failure_rate import without_repeats
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import read_journal, read_state
 from harness.comparing.metrics import COSTS
@@ -117,7 +118,8 @@ def side(store: Store, text: str) -> Side:
         entries = _chosen(folder, entries, choice["field"], choice["value"], text)
     if not entries:
         raise UsageError(f"{text}: the campaign has no finished runs")
-    runs = [Measured(entry, figures_of(folder, entry)) for entry in sorted(entries, key=lambda e: e.number)]
+    independent = without_repeats(sorted(entries, key=lambda e: e.number))
+    runs = [Measured(entry, figures_of(folder, entry)) for entry in independent]
     return Side(text, folder, runs, (choice["field"], choice["value"]) if choice else ("", ""), hunt)
 
 

@@ -8,7 +8,9 @@ from math import comb
 
 import pytest
 
-from harness.campaigns.failure_rate import bound, said
+from harness.campaigns.failure_rate import bound, odds, said
+from tests.harness.campaigns.entries import entry
+from tests.text import mentions
 
 
 @pytest.mark.parametrize(
@@ -33,3 +35,9 @@ def test_at_the_bound_so_few_failures_have_a_chance_of_one_in_twenty(failed: int
     share = Fraction(bound(failed, judged))
     chance = sum(comb(judged, n) * share**n * (1 - share) ** (judged - n) for n in range(failed + 1))
     assert float(chance) == pytest.approx(0.05)
+
+
+def test_an_exact_repeat_of_a_simulated_run_counts_once():
+    repeats = [entry(n, seed=1, history_sha256="a") for n in range(3)]
+    assert mentions(odds([*repeats, entry(3, history_sha256="b")]), "0 of 2", "2 exact repeats")
+    assert odds([entry(n, seed=1, env="process") for n in range(3)]) == said(0, 3)
