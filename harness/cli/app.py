@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from harness.cli import COMMANDS, GROUPS
+from harness.cli import COMMANDS, GROUPS, maelstrom_flags
 from harness.errors import INTERRUPTED, UsageError, one_line
 from splitbrain_io.console import say
 
@@ -124,6 +124,17 @@ def _format_parser_error(error: Exception) -> str:
     path = getattr(context, "command_path", "").removeprefix("splitbrain").strip()
     known = getattr(getattr(context, "command", None), "commands", None)
     text = one_line(error.format_message())  # type: ignore[attr-defined]
+    if advice := _advice_on_flag(error):
+        text = advice
     if known and text.endswith("."):
         text = f"{text[:-1]}; available commands: {', '.join(known if path else COMMANDS)}"
     return f"{path}: {text}" if path else text
+
+
+def _advice_on_flag(error: Any) -> str:
+    """Return the message for an unknown flag that Maelstrom has, or "" for any other error."""
+    if not hasattr(error, "option_name") or error.ctx is None:
+        return ""
+    available = {flag for parameter in error.ctx.command.params for flag in parameter.opts}
+    advice = maelstrom_flags.advice(error.option_name, available)
+    return advice and f"no such option: {error.option_name}; {advice}"
