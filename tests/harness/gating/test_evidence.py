@@ -80,6 +80,14 @@ def test_a_node_may_use_only_its_own_copy(project, evidence_of, outside):
         assert mentions(str(error.value), str(path), "base")
 
 
+def test_a_failure_to_run_names_the_ignored_files(project, evidence_of):
+    evidence = evidence_of()
+    write(project.root / "out/library/index.js", "text")
+    with pytest.raises(UsageError) as error, evidence.naming_ignored_files():
+        raise UsageError("cannot find library")
+    assert mentions(str(error.value), "library", "ignores", "out/", "--build")
+
+
 def test_an_own_file_of_the_same_name_excuses_no_outside_copy(evidence_of, outside):
     evidence = evidence_of()
     evidence.by_nodes["new"] = {
