@@ -28,7 +28,8 @@ from checkers.operations import operations
 from checkers.record import Checker, Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX
-from splitbrain_loader import UserFileError, failure, load
+from splitbrain_io import assertions
+from splitbrain_loader import UserFileError, failure, load, with_modules_beside
 
 DECLARATIONS = {
     "summary": TEXT._replace(what="a string"),
@@ -93,6 +94,7 @@ class FunctionChecker:
 def checker(name: str) -> Callable[[], Checker]:
     """Load the Python file ``name`` and return a factory for its checker. Raises UserFileError if it has none."""
     namespace = load(name).settings
+    assertions.require_in(with_modules_beside(name))
     if "CHECKER" in namespace:
         made: Callable[[], Checker] = namespace["CHECKER"]
         return made

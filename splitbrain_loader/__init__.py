@@ -164,6 +164,12 @@ def modules_beside(path: Path, besides: tuple[str, ...] = ()) -> list[Path]:
     return found[1:]
 
 
+def with_modules_beside(name: str) -> Iterator[Path]:
+    """Yield the file ``name``, and then the source files beside it that it imports."""
+    yield Path(name)
+    yield from modules_beside(Path(name))
+
+
 def failure(name: str, error: BaseException) -> str:
     """Format an exception as one line, with its line number in the file ``name`` if the traceback has one."""
     from traceback import extract_tb  # noqa: PLC0415

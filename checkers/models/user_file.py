@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from checkers.models.model import Model, ModelError
-from splitbrain_loader import UserFileError, load
+from splitbrain_io import assertions
+from splitbrain_loader import UserFileError, load, with_modules_beside
 
 
 def is_in_file(name: str) -> bool:
@@ -18,6 +19,7 @@ def from_file(name: str) -> Model:
         held = vars(load(path).module)
     except UserFileError as e:
         raise ModelError(str(e)) from e
+    assertions.require_in(with_modules_beside(path))
     found = held.get(attribute)
     if not isinstance(found, Model):
         has = [key for key, value in held.items() if isinstance(value, Model)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -46,6 +45,7 @@ from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
 from nemeses.types.clock import within_drift
+from splitbrain_io import assertions
 from splitbrain_loader.references import is_local
 from workloads import drivers
 from workloads import registry as workloads
@@ -255,12 +255,8 @@ def _check_assertions(planned: Plan) -> None:
     """Raise UsageError if the run has checks that Python has emptied, so that they would always pass."""
     spec, sut = planned.spec, planned.sut
     has_invariants = spec.simulated and (sut.invariants or sut.step_invariants)
-    if sys.flags.optimize and (has_invariants or spec.functions):
-        checks = "invariants" if has_invariants else "drivers and checks"
-        raise UsageError(
-            f"this run's {checks} need `assert` statements, which Python is ignoring; "
-            "unset PYTHONOPTIMIZE, and do not pass -O"
-        )
+    if has_invariants or spec.functions:
+        assertions.require(f"this run's {'invariants' if has_invariants else 'drivers and checks'}")
 
 
 def _check_versions(planned: Plan) -> None:
