@@ -23,7 +23,7 @@ from nodes import kernel
 from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.members import GONE, Members
 from nodes.gossip.membership import Membership
-from nodes.gossip.messages import Claim, State
+from nodes.gossip.messages import UNDATED, Claim, State
 from nodes.gossip.outbox import MS, Outbox
 from nodes.gossip.validation import unstorable
 from nodes.sessions import identity_of
@@ -45,12 +45,25 @@ class TimedMembership(Membership):
     ) -> None:
         super().__init__(members, config, out, given_up)
         self.since_ns: dict[str, int] = {}
+        self.voters: tuple[str, ...] = ()
 
     def _believe(self, claim: Claim, now_ns: int) -> None:
         was = self.members.of(claim.member)[1]
         if was != claim.state and not (was in GONE and claim.state in GONE):
             self.since_ns[claim.member] = now_ns
         super()._believe(claim, now_ns)
+
+    def forget_departed(self, time_ms: int) -> bool:
+        """Postpone the expiry of voters. One may lead, and nodes without a vote have its address only from gossip."""
+        halfway_ms = time_ms - self._config.forget_after_s * 1000 // 2
+        for claim in self.members.departures():
+            if claim.member in self.voters and UNDATED < claim.left_ms <= halfway_ms:
+                self._date(claim.member, time_ms)
+        return super().forget_departed(time_ms)
+
+    def _drop_strangers(self) -> None:
+        super()._drop_strangers()
+        self.since_ns = {name: ns for name, ns in self.since_ns.items() if self.members.is_listed(name)}
 
 
 class Edge(Notes):
@@ -93,15 +106,16 @@ class Edge(Notes):
         return self.members.of(name)[1], (now_ns - since_ns) // MS
 
     def address_for(self, name: str) -> str:
-        """Return this node's address if the node ``name`` has left, and so cannot learn it by gossip; else "".
+        """Return this node's address if it or the node ``name`` has left, so that gossip may not supply it; else "".
 
         A node that lacks its notes withholds it. It must get them from a member, or it would gossip with nobody.
         """
-        return self.address(self.id) if self.members.has_left(name) and not self.replica.syncing else ""
+        is_needed = self.membership.left or self.members.has_left(name)
+        return self.address(self.id) if is_needed and not self.replica.syncing else ""
 
     def note_address(self, name: str, address: str) -> None:
-        """Accept the address that a node has sent, if gossip no longer supplies addresses."""
-        if address and self.membership.left:
+        """Accept the address that a node has sent, if gossip no longer supplies it."""
+        if address and (self.membership.left or self.members.is_stranger(name)):
             self.membership.addresses[name] = address
 
     def _on_start(self, event: kernel.Start) -> None:

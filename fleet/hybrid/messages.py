@@ -19,7 +19,7 @@ class Seek(Message, frozen=True, tag="seek", omit_defaults=True, gc=False):
     pieces: bool = False
     """whether the sender knows ``Piece``"""
     address: str = ""
-    """the sender's address, for a receiver that has left gossip and so cannot learn it there"""
+    """the sender's address, if either node has left gossip, so that the receiver may not have it from there"""
 
 
 class View(Message, frozen=True, tag="view", omit_defaults=True, gc=False):

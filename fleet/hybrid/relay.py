@@ -141,6 +141,7 @@ class Relay:
             self.view = replace(view, term=m.term, leader=m.leader)
         if m.index > view.index:
             self.view = replace(self.view, index=m.index, voters=m.voters, removal=m.removal or view.removal)
+            self.edge.membership.voters = m.voters
             if m.voters != view.voters or view.index < 0:
                 self._report_voters(view.voters)
 

@@ -48,6 +48,8 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """the time between two attempts to reach a dead member; shorter while most neighbours are dead"""
     reap_after_s: Annotated[int, msgspec.Meta(ge=1)] = 86_400
     """a member that has been dead for this long counts as removed; Serf's default"""
+    forget_after_s: Annotated[int, msgspec.Meta(ge=1)] = 7 * 86_400
+    """with ``discover``, a node is forgotten this long after ``leave`` or ``force_leave``"""
     clock_off_max_ms: Millis = 500
     """a member whose clock differs from most others' by more than this orders its writes by their time instead;
     CockroachDB's default
@@ -138,6 +140,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         awareness_max_multiplier=(1, 2),
         lifeguard=(False,),
         reap_after_s=(1,),
+        forget_after_s=(1,),
         clock_off_max_ms=(config.get("probe_timeout_ms", interval_ms), 60_000),
         aligned=(True,),
         tags=({"zone": "a"},),

@@ -8,7 +8,7 @@
 | `push_pull` | exchange the full membership view with one peer |
 | `reconnect` | contact a member believed dead, in case a partition has healed |
 
-The `reconnect` timer also removes long-dead members and compacts the log.
+The `reconnect` timer also removes long-dead members, forgets those that left long ago, and compacts the log.
 """
 
 from __future__ import annotations
@@ -386,6 +386,8 @@ class Gossip:
     def _reconnect(self) -> None:
         if self.membership.left:
             return
+        if self.config.discover and self.membership.forget_departed(self._time() // MS):
+            self.replica.drop_strangers()
         self._contact_gone()
         self.membership.reap(self._now.monotonic_ns)
         self._compact()
@@ -524,5 +526,6 @@ class Gossip:
         if member == self.id or member not in self.members.names:
             return kernel.error(kernel.NODE_NOT_FOUND, f"{member!r} is not another member of this cluster")
         unsure = not self.joined and (self.restarted or self.replica.syncing)
-        self.membership.remove(self.members.claim(member), self._now.monotonic_ns, unsure=unsure)
+        known = self.members.claim(member)
+        self.membership.remove(known, self._now.monotonic_ns, unsure=unsure, expires=self.config.discover)
         return {"type": "force_leave_ok"}

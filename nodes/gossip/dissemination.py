@@ -5,7 +5,7 @@ Each message carries as many items as fit. The least-sent items go first; ties g
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -61,6 +61,12 @@ class Queue(Generic[T]):
     def drop(self, about: Hashable) -> None:
         for items in self._sent:
             items.pop(about, None)
+
+    def drop_if(self, is_unwanted: Callable[[T], bool]) -> None:
+        self._sent = [
+            {about: item for about, item in items.items() if not is_unwanted(item.news)}
+            for items in self._sent
+        ]
 
     def clear(self) -> None:
         self._sent.clear()

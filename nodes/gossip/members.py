@@ -27,8 +27,10 @@ class Members:
     """The membership view of the member ``me``."""
 
     __slots__ = (
+        "_configured",
         "_contacted",
         "_differing",
+        "_expired",
         "_near",
         "_open",
         "_overlay",
@@ -43,10 +45,12 @@ class Members:
     def __init__(self, me: str, names: tuple[str, ...], config: GossipConfig) -> None:
         self.me = me
         self.names = names
-        self._places = places(names)
+        self._places = self._configured = places(names)
         self._start = places(config.members or names)
         """the members that the cluster starts with"""
         self._differing: dict[str, Claim] = {}
+        self._expired: set[str] = set()
+        """configured nodes whose departure has expired. Other members may have forgotten them"""
         self._contacted: dict[State, str] = {}
         """dead or left -> the last such neighbour that this member tried to reconnect to"""
         self.checksum = 0
@@ -100,6 +104,18 @@ class Members:
         """Return whether the address book has this name."""
         return name in self._places
 
+    def is_stranger(self, name: str) -> bool:
+        """Return whether, with ``discover``, a node was never heard of or was forgotten."""
+        return self._open and name not in self._places
+
+    def departures(self) -> list[Claim]:
+        """Return the claims that other nodes have left, except those that have expired."""
+        return [
+            claim
+            for name, claim in self._differing.items()
+            if claim.state == "left" and name != self.me and name not in self._expired
+        ]
+
     def is_founder(self, name: str) -> bool:
         """Return whether the cluster started with this member."""
         return name in self._start
@@ -130,18 +146,36 @@ class Members:
         return is_later and (self._open or claim.member in self._places)
 
     def believe(self, claim: Claim) -> None:
-        if self._open and claim.member not in self._places:
+        if self.is_stranger(claim.member):
             self.names = tuple(sorted((*self.names, claim.member)))  # in the same order on every node
             self._places = places(self.names)
         was = self.of(claim.member)[1]
         if (was in GONE) != (claim.state in GONE):
             self._near = None
-        initial = 0, "alive" if claim.member in self._start else "left"
-        for known in (self._differing.get(claim.member), claim):
-            if known is not None and (known.incarnation, known.state) != initial:
-                self.checksum ^= mark(f"{known.member} {known.state} {known.incarnation}")
+        self.checksum ^= self._mark(claim.member)
         self.size += (was == "left") - (claim.state == "left")
         self._differing[claim.member] = claim
+        self._expired.discard(claim.member)
+        self.checksum ^= self._mark(claim.member)
+
+    def forget(self, name: str) -> None:
+        """Drop a node that has left from the checksum and, unless the settings name it, from the view.
+
+        Without its claim, a founder would count as alive again.
+        """
+        self.checksum ^= self._mark(name)
+        if name in self._configured or name in self._start:
+            self._expired.add(name)
+        else:
+            del self._differing[name]
+            self.names = tuple(other for other in self.names if other != name)
+            self._places = places(self.names)
+
+    def _mark(self, name: str) -> int:
+        """Return a node's share of the checksum."""
+        incarnation, state = self.of(name)
+        is_initial = (incarnation, state) == (0, "alive" if name in self._start else "left")
+        return 0 if is_initial or name in self._expired else mark(f"{name} {state} {incarnation}")
 
     # --- peer selection -----------------------------------------------------------------------------------
 

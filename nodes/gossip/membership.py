@@ -4,6 +4,10 @@ Each rule is a small method, so that bugs.py can override one at a time.
 
 If only one node declares a member dead, the others merely suspect that member, because the reporting node may itself
 be partitioned.
+
+With ``discover``, a departure expires ``forget_after_s`` after its date. The date is logged and travels with the
+claim, so neither a restart nor a peer that returns the claim renews it. A member that was removed only for being dead
+gets no date, because it may be running behind a partition.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from msgspec.structs import replace
 from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.dissemination import Queue
 from nodes.gossip.members import GONE, Members
-from nodes.gossip.messages import Claim, State
+from nodes.gossip.messages import UNDATED, Claim, State
 from nodes.gossip.outbox import MS, Outbox
 from nodes.gossip.suspicion import Suspicion, accusers_wanted, trace_data
 
@@ -35,6 +39,7 @@ class Membership:
         "_dead",
         "_due",
         "_given_up",
+        "_horizon_ms",
         "_out",
         "_suspicions",
         "_unsure",
@@ -61,6 +66,8 @@ class Membership:
         """member that is believed dead -> since when, by this member's monotonic clock"""
         self._unsure: set[str] = set()
         """members that this one removed while it may not have known their latest incarnations"""
+        self._horizon_ms = 0
+        """departures up to this date have expired"""
         self.members = members
         self.news: Queue[Claim] = Queue()
         self.to_ask: list[str] = []
@@ -156,19 +163,25 @@ class Membership:
             if claim.member == self.members.me:
                 self._hear_of_itself(claim)
             elif self._predates_removal(claim):
-                self.remove(claim, now_ns)
+                self.remove(claim, now_ns, expires=bool(self.members.claim(claim.member).left_ms))
+            elif self._has_expired(claim) and self.members.is_stranger(claim.member):
+                continue
             elif claim.state == "dead" and self._is_lone_verdict(claim):
                 self.hear([replace(claim, state="suspect")], now_ns)
             elif self.members.is_news(claim):
                 self._believe(claim, now_ns)
             elif claim.state == "suspect":
                 self._confirm(claim, now_ns)
+            elif self._has_later_date(claim):
+                self._date(claim.member, claim.left_ms)
 
-    def remove(self, known: Claim, now_ns: int, *, unsure: bool = False) -> None:
-        """Remove the member of the claim ``known``. ``unsure``: whether others may know a later incarnation."""
-        self._believe(
-            replace(known, state="left", incarnation=known.incarnation + 1, by=self.members.me), now_ns
-        )
+    def remove(self, known: Claim, now_ns: int, *, unsure: bool = False, expires: bool = False) -> None:
+        """Remove the member of the claim ``known``.
+
+        ``unsure``: whether others may know a later incarnation. ``expires``: whether the member may be forgotten.
+        """
+        removal = replace(known, state="left", incarnation=known.incarnation + 1, by=self.members.me)
+        self._believe(replace(removal, left_ms=UNDATED if expires else 0), now_ns)
         if unsure:
             self._unsure.add(known.member)
 
@@ -279,6 +292,49 @@ class Membership:
         heappush(self._due, due)
         if self._due[0] is due:
             self._out.wake(SUSPICION, due[0] - now_ns)
+
+    # --- forgetting the nodes that have left --------------------------------------------------------------
+
+    def forget_departed(self, time_ms: int) -> bool:
+        """Date new departures, and forget those that have expired. Return whether any has.
+
+        ``time_ms`` is the cluster's time, or 0 if this member does not know it.
+        """
+        if time_ms <= UNDATED:
+            return False
+        self._horizon_ms = time_ms - self._config.forget_after_s * 1000
+        for claim in self.members.departures():
+            if claim.left_ms == UNDATED or (not claim.left_ms and claim.by == claim.member):
+                self._date(claim.member, time_ms)
+        expired = [claim.member for claim in self.members.departures() if self._has_expired(claim)]
+        for member in expired:
+            self.members.forget(member)
+            self._out.trace("member_expired", {"member": member})
+        if expired:
+            self._drop_strangers()
+        return bool(expired)
+
+    def _has_expired(self, claim: Claim) -> bool:
+        return UNDATED < claim.left_ms <= self._horizon_ms
+
+    def _has_later_date(self, claim: Claim) -> bool:
+        """Return whether a claim postpones a known departure. The latest date wins, so that all members agree."""
+        known = self.members.claim(claim.member)
+        is_same = (claim.incarnation, claim.state) == (known.incarnation, known.state)
+        return is_same and claim.left_ms > known.left_ms and self.members.is_listed(claim.member)
+
+    def _date(self, member: str, left_ms: int) -> None:
+        claim = replace(self.members.claim(member), left_ms=left_ms)
+        self.members.believe(claim)
+        self.news.put(member, claim)
+        self._out.persist((claim,))
+
+    def _drop_strangers(self) -> None:
+        """Drop what is left of forgotten nodes. An accusation that was never sent would bring one back."""
+        is_stranger = self.members.is_stranger
+        self.news.drop_if(lambda claim: is_stranger(claim.member))
+        self.addresses = {name: address for name, address in self.addresses.items() if not is_stranger(name)}
+        self._unsure = {name for name in self._unsure if not is_stranger(name)}
 
     # --- claims about this member -------------------------------------------------------------------------
 

@@ -26,16 +26,22 @@ Have: TypeAlias = dict[str, int]
 """a version vector: origin -> number of its newest update that a member has; the member has all earlier ones, too"""
 Span: TypeAlias = tuple[str, int, int]
 """(origin, first, last): the updates of an origin with these numbers, both included"""
+UNDATED = 1
+"""the ``left_ms`` of a removal by an operator, until a member that knows the time dates it"""
 
 
 class Claim(Record, frozen=True, tag="claim", gc=False):
-    """An assertion by member ``by`` that ``member`` is in ``state`` at ``incarnation``."""
+    """An assertion by member ``by`` that ``member`` is in ``state`` at ``incarnation``.
+
+    ``left_ms``: the date of a departure, from which it expires (membership.py); 0 if it has none.
+    """
 
     member: str
     state: State
     incarnation: int
     by: str
     tags: tuple[tuple[str, str], ...] = ()
+    left_ms: int = 0
 
 
 class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain, filterfalse, islice
 from typing import Any
 
 from nodes.gossip.config import GossipConfig
@@ -362,12 +362,23 @@ class Replica:
         """
         if self._unstored or not (asked or self.log.collectable):
             return ()
-        return next(parts(sorted({*self._same, self._me}), max(self._room, NAMES_BYTES_MIN)))
+        same = sorted(self._without_strangers({*self._same, self._me}))
+        return next(parts(same, max(self._room, NAMES_BYTES_MIN)))
+
+    def _without_strangers(self, names: Iterable[str]) -> Iterator[str]:
+        """Leave out forgotten nodes, which members would otherwise keep telling each other about."""
+        return filterfalse(self._members.is_stranger, names)
+
+    def drop_strangers(self) -> None:
+        """Drop what is known of the updates that forgotten nodes have."""
+        self._same = set(self._without_strangers(self._same))
+        self._others = {name: self._others[name] for name in self._without_strangers(self._others)}
 
     def compare(self, to: str, *, answer: bool, ask_replaced: bool = False) -> None:
         others: tuple[tuple[str, Have], ...] = ()
         if self.log.has_tombstones:
-            others = next(parts(((m, dict(have)) for m, have in self._others.items()), self._room), ())
+            vectors = ((name, dict(self._others[name])) for name in self._without_strangers(self._others))
+            others = next(parts(vectors, self._room), ())
         for member, _ in others:  # move these to the back, so that the next message carries the rest
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())

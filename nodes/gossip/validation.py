@@ -9,6 +9,7 @@ from typing import Any
 from nodes.gossip.crdt import FORMS
 from nodes.gossip.messages import (
     Ack,
+    Claim,
     Compare,
     GossipMessage,
     Missing,
@@ -56,15 +57,22 @@ def _fit(numbers: Iterable[int]) -> bool:
     return all(-NUMBER_LIMIT < number < NUMBER_LIMIT for number in numbers)
 
 
+def _are_valid(claims: Iterable[Claim]) -> bool:
+    return all(
+        _fit((claim.incarnation, claim.left_ms)) and (claim.state == "left" or not claim.left_ms)
+        for claim in claims
+    )
+
+
 def is_well_formed(message: GossipMessage) -> bool:
     """Return whether a message's numbers are in range. The decoder checks types, and ``is_valid`` updates."""
     match message:
         case Ping():
-            return _fit((message.seq, *(claim.incarnation for claim in message.claims)))
+            return _fit((message.seq,)) and _are_valid(message.claims)
         case Ack():
-            return _fit((message.seq, message.wall_ns, *(claim.incarnation for claim in message.claims)))
+            return _fit((message.seq, message.wall_ns)) and _are_valid(message.claims)
         case News() | PushPull():
-            return _fit(claim.incarnation for claim in message.claims)
+            return _are_valid(message.claims)
         case PingRequest() | Nack():
             return _fit((message.seq,))
         case Compare():

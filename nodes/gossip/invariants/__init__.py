@@ -17,6 +17,7 @@ Each check starts from what the step logged, sent or traced.
 | refutation | a node overrides every claim against it, and tells an accuser that gossip cannot reach |
 | failure detection | a suspicion follows an unanswered probe; a death follows a timeout or a second accuser |
 | precedence | a view is no older than any claim received; each change has a cause; joins and departures are logged |
+| expiry | a dated departure is forgotten after `forget_after_s`, and no sooner; a mere death gets no date |
 | probes | each neighbour gets its turn; pings and indirect probes are answered; local health follows the outcomes |
 | timers | periodic work is done; every suspicion, nack, rumour, join and handoff has a timer that is due in time |
 | rumours | news is sent or queued; messages keep to their size, keep joined updates together and name successors |

@@ -212,6 +212,11 @@ class Node:
             self._changes.append(Claim(data["member"], data["state"], data["incarnation"], data["from"]))
             if type(event) is not Start:
                 self._rumours.member_changed(data["member"])
+        elif trace.kind == "member_expired":
+            self._view.expired(data["member"])
+            self._rumours.members.pop(data["member"], None)
+            self._probes.targets.clear()
+            self._exchanges.attempts.clear()
         elif trace.kind == "ready":
             self._is_ready = data["ready"]
         elif trace.kind == "status":
@@ -228,6 +233,9 @@ class Node:
             return
         self._records = (*self._records, *write.records)
         self._rumours.logged(len(write.records))
+        for record in write.records:
+            if type(record) is Claim:
+                self._view.logged(record)
         if was_syncing and not logged.syncing:
             self._sync.check_ended(logged.have)
         if kind is Request or (kind is Receive and type(event.message) is not Missing):
@@ -343,6 +351,8 @@ class Node:
         elif timer == RECONNECT:
             self._exchanges.check_begun(timer)
             self._view.check_reaped()
+            if self._core.config.discover:
+                self._view.check_forgotten()
             if len(self._view.dead_ns) > 1:
                 self._exchanges.check_hurry(self._view.dead_ns)
             self.data.check_log_size()

@@ -18,14 +18,14 @@ from typing import Any, TypeVar
 from msgspec.structs import asdict, replace
 
 from nodes.gossip.config import ADDRESS, GossipConfig
-from nodes.gossip.core import Gossip
+from nodes.gossip.core import RECONNECT, Gossip
 from nodes.gossip.detector import PROBE
 from nodes.gossip.invariants.node import Node
 from nodes.gossip.invariants.observed import NODES_MAX, SLACK
 from nodes.gossip.invariants.specification import merge
 from nodes.gossip.invariants.successors import ROUNDS
 from nodes.gossip.invariants.view import check_overlay
-from nodes.gossip.messages import Ack, Claim, Compare, Missing, Ping, PushPull
+from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.kernel import Now, Receive, Request, Start, Stored, Timer
 
 T = TypeVar("T")
@@ -48,6 +48,7 @@ EXTREMES: dict[str, tuple[Any, ...]] = {
     "suspicion_mult": (1, 2, 3, 4),
     "awareness_max_multiplier": (1, 20),
     "reap_after_s": (1,),
+    "forget_after_s": (1,),
     "clock_answers_max": (1, 2),
     "clock_off_max_ms": (1,),
     "tags": ({}, {"zone": "b"}, {"zone": "", "rack": "é"}),
@@ -128,6 +129,8 @@ class Rehearsal:
             choices.choice(moves)()
         if not choices.below(3):
             self._insist()
+        if self._core.config.discover and self._core.config.forget_after_s == 1:
+            self._outlive_visitor()
         self._restart_again()
 
     def _handle(self, event: Any) -> None:
@@ -222,6 +225,21 @@ class Rehearsal:
         tags = ((ADDRESS, f"moved:{len(self._events)}"),)
         claim = Claim(peer, "alive", choices.choice((1, announced[peer])), peer, tags)
         self._handle(Receive(peer, PushPull((claim,), answer=True)))
+
+    def _outlive_visitor(self) -> None:
+        """Let an unlisted node join and leave. A peer then keeps returning the claim, and the node may come back."""
+        peer, visitor = self._choices.choice(self._peers), f"visitor of {self._real.id}"
+        self._cluster.incarnations[visitor] = 1
+        alive = Claim(visitor, "alive", 1, visitor, ((ADDRESS, "visitor:1"),))
+        self._handle(Receive(peer, News((alive, replace(alive, state="left")))))
+        for _ in range(PERIODS):
+            departure = self._core.members.claim(visitor)
+            for timer in (PROBE, RECONNECT):
+                if timer in self._node.seen.timers:
+                    self._expire(timer, self._peers)
+            self._handle(Receive(peer, News((departure,))))
+        if self._choices.below(2):
+            self._handle(Receive(peer, News((alive,))))
 
     def _operate(self) -> None:
         removal = {"type": "force_leave", "member": self._choices.choice((*self._peers, self._real.id))}

@@ -10,6 +10,7 @@ from nodes.gossip.invariants.observed import NODES_MAX, Observed, require
 from nodes.gossip.invariants.specification import GONE, RANK
 from nodes.gossip.invariants.suspicions import Suspicions
 from nodes.gossip.messages import (
+    UNDATED,
     Ack,
     Claim,
     News,
@@ -50,6 +51,8 @@ class View:
         """the members whose latest claim is their removal by this node"""
         self._unsure: dict[str, bool] = {}
         """member that was removed while the node was joining -> whether its view was certainly outdated"""
+        self._expired: set[str] = set()
+        """the members whose departure has expired, but which are still in the view"""
         self.has_changed = True
         """since ``check_whole``"""
 
@@ -77,7 +80,8 @@ class View:
     def _check_merged(self, src: str, claim: Claim, kind: type) -> None:
         """Check that the view is no older than a claim. A death may count as a mere suspicion."""
         core, member = self._core, claim.member
-        if not core.config.discover and member not in core.members.names:
+        may_ignore = not core.config.discover or claim.left_ms > UNDATED  # it may have expired
+        if may_ignore and member not in core.members.names:
             return
         held = core.members.claim(member)
         least = "suspect" if claim.state == "dead" else claim.state
@@ -201,6 +205,10 @@ class View:
             require(
                 self._is_long_dead(member), f"the node removed {member} before it was dead for `reap_after_s`"
             )
+            require(
+                not self._core.members.claim(member).left_ms,
+                f"the node let {member} expire, although it may only have been cut off",
+            )
 
     def _check_verdict(self, member: str, least: int) -> None:
         """Check a claim that the node has made by itself. A removal must also override a refutation on its way."""
@@ -221,6 +229,36 @@ class View:
     def _is_long_dead(self, member: str) -> bool:
         now_ns = self._seen.now.monotonic_ns
         return now_ns - self.dead_ns.get(member, now_ns) >= self._core.config.reap_after_s * 1000 * MS
+
+    # --- expiry -------------------------------------------------------------------------------------------
+
+    def logged(self, claim: Claim) -> None:
+        """Note a claim that the node has logged. A new date renews a departure that had expired."""
+        self._expired.discard(claim.member)
+
+    def expired(self, member: str) -> None:
+        """Check that the node may forget a member."""
+        logged = self._seen.logged.claims
+        is_due = member in logged and self._is_long_gone(logged[member])
+        require(is_due, f"the node forgot {member} before it had left for `forget_after_s`")
+        self.has_changed = True
+        if self._core.members.is_listed(member):
+            self._expired.add(member)
+            return
+        require(member not in self._founders, f"the node forgot that the founder {member} had left")
+        for table in (logged, self.held, self._claims, self._unsure):
+            table.pop(member, None)
+        self._removed.discard(member)
+
+    def _is_long_gone(self, claim: Claim) -> bool:
+        core = self._core
+        time_ms = core.clocks.read(self._seen.now, alone=core.members.alone) // MS
+        return UNDATED < claim.left_ms <= time_ms - core.config.forget_after_s * 1000
+
+    def check_forgotten(self) -> None:
+        claims = self._seen.logged.claims
+        overdue = any(self._is_long_gone(claims[name]) for name in claims if name not in self._expired)
+        self._seen.expect(not overdue, "forget a node that had left for `forget_after_s`")
 
     def check_reaped(self) -> None:
         overdue = any(map(self._is_long_dead, self.dead_ns))
@@ -280,7 +318,11 @@ class View:
         """Check what the node derives from its view."""
         self.has_changed = False
         core, members = self._core, self._core.members
-        differing = frozenset(item for item in self.held.items() if item[1] != self._initial(item[0]))
+        differing = frozenset(
+            (name, held)
+            for name, held in self.held.items()
+            if held != self._initial(name) and name not in self._expired
+        )
         self._seen.cluster.views.check(differing, members.checksum)
         if len(members.names) > NODES_MAX:
             return

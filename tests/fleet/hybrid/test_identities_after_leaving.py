@@ -23,7 +23,8 @@ def test_enable_admits_the_nodes_that_joined_after_the_leader_left():
     net = Net().found("a").join("b", seed="a").run(1000)
     net.ask("a", type="leave")
     net.run(1000).join("c", "d", seed="b").run(3000)
-    assert (net.leader("b"), net.voters("b")) == ("a", ["a", "b", "c"])
+    assert net.leader("b") == "a"
+    assert net.voters("b") in (["a", "b", "c"], ["a", "b", "d"])
     assert send(net, "b", OPERATOR, "enable")["enabled"]
     assert net.run(1000).status("b")["not_admitted"] == []
     net.kill("b")

@@ -1,0 +1,20 @@
+"""Nodes that have left gossip but keep running, for longer than gossip remembers a departure."""
+
+from __future__ import annotations
+
+from tests.fleet.hybrid.net import Net
+
+
+def test_a_leader_that_has_left_stays_reachable_for_nodes_without_a_vote():
+    net = Net(forget_after_s=2).found("a").join("b", "c", seed="a").run(2000).join("d", seed="b").run(1000)
+    net.ask("a", type="leave")
+    net.run(6000).join("e", seed="b").run(2000)
+    assert [net.leader(node) for node in "de"] == ["a", "a"]
+
+
+def test_a_forgotten_node_that_still_runs_stays_in_contact_with_the_leader():
+    net = Net(forget_after_s=2).found(*"abc").join("d", seed="a").run(2000)
+    net.ask("d", type="leave")
+    leader = net.run(6000).leader("a")
+    assert "d" not in net.status(leader)["machines"]
+    assert net.leader("d") == leader
