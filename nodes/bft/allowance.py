@@ -30,13 +30,22 @@ from collections.abc import Hashable
 import msgspec
 
 from nodes.bft.messages import Chunk
-from nodes.bft.transfers import LARGE_BYTES
+from nodes.bft.transfers import LARGE_BYTES, WINDOW_BYTES
 from nodes.kernel import Message
 
 TICK_WINDOWS = 4
-"""a peer gets no more responses in a tick once it has got this many times ``window_bytes``"""
+"""a peer gets no more responses in a tick once it has got this many windows"""
 
 _encode = msgspec.msgpack.Encoder().encode
+
+
+def tick_bytes(window_bytes: int) -> int:
+    """Return the bytes of responses that a peer may get in a tick. A window below the default does not lower them.
+
+    Responses go out in the order of the requests, so those that are repeated in vain must never use up the limit:
+    an offer would keep out the chunks, and a prevote the precommit. Each averages under ``LARGE_BYTES`` in a tick.
+    """
+    return TICK_WINDOWS * max(window_bytes, WINDOW_BYTES)
 
 
 class Allowance:
@@ -45,7 +54,7 @@ class Allowance:
     __slots__ = ("_bytes", "_sent", "_tick_bytes")
 
     def __init__(self, window_bytes: int) -> None:
-        self._tick_bytes = TICK_WINDOWS * window_bytes
+        self._tick_bytes = tick_bytes(window_bytes)
         self._sent: dict[tuple[str, Hashable], int] = {}
         """(peer, name) -> the ticks that must pass, after the next one, before it is sent again"""
         self._bytes: dict[str, int] = {}

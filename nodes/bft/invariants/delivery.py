@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from nodes.bft.allowance import TICK_WINDOWS
+from nodes.bft.allowance import tick_bytes
 from nodes.bft.invariants.observed import Observed, is_board, name_of
 from nodes.bft.messages import (
     NO_ROUND,
@@ -207,7 +207,7 @@ class Delivery:
         )
 
     def _is_spent(self, link: _Link) -> bool:
-        return bool(link.spent >= TICK_WINDOWS * self._core.config.window_bytes)
+        return link.spent >= tick_bytes(self._core.config.window_bytes)
 
     def _needs(self, peer: str, m: Status) -> Iterator[Any]:
         """Yield what the node has, and a peer with this status may be unable to go on without."""

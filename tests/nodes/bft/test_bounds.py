@@ -50,7 +50,8 @@ def test_repeating_a_request_costs_nothing_until_the_next_tick(chain, monkeypatc
     assert responses(chain, request) == first
 
 
-def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain):
+def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain, monkeypatch):
+    monkeypatch.setattr("nodes.bft.allowance.WINDOW_BYTES", 1)
     chain.members["n0"].core.allowance = Allowance(window_bytes=25)
     snapshot = chain.members["n0"].core.ledger.certified[-1]
     requests = [ChunkRequest(snapshot.height, number) for number in range(len(snapshot.chunks))]

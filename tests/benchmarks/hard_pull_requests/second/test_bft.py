@@ -48,7 +48,8 @@ def test_own_vote_unchecked():
     assert value_at(chain, "n1") == 2
 
 
-def test_strict_allowance():
+def test_strict_allowance(monkeypatch):
+    monkeypatch.setattr("nodes.bft.allowance.WINDOW_BYTES", 1)  # or the decision would need 16 MiB
     chain = Chain(window_bytes=16_000)
     chain.away = {"n3"}
     chain.ask("c1", 1, write("x" * 70_000))
