@@ -33,7 +33,7 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     batch_max: Count = 64
     """the most requests that one proposal executes"""
     wait_ms: Millis = 500
-    """a member refuses a request that would have to wait longer than this for its execution"""
+    """a member refuses a request that would have to wait longer than this behind batches of ``batch_max``"""
     snapshot_heights: Count = 500
     """heights from one snapshot of the state to the next; decisions before the last two snapshots are deleted"""
     chunk_chars: Annotated[int, msgspec.Meta(ge=1, le=1 << 20)] = 1 << 20

@@ -440,6 +440,8 @@ class Tendermint(Rules):
         self._out += self.sync.tick(self.height)
         if late := self.pool.late(self.config.batch_max):
             self._send_to_peers(Requests(late))
+        if self.resting:
+            self.pace.forget()
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:
@@ -478,15 +480,15 @@ class Tendermint(Rules):
         kept = decided.value in self.kept
         self._persist((Decided(replace(decided, batch=()) if kept else decided),), sync=False)
         self._trace("decide", decision(decided, self._proposer(decided.height, decided.round)))
-        is_full = len(decided.batch) >= self.config.batch_max
-        peers_ahead = sum(height > decided.height + 1 for height in self.reached.values())
-        self.pace.decided(self._now.monotonic_ns, full=is_full, lagging=peers_ahead > self.liars_max)
         latest_snapshot = self.ledger.certified[-1:]
         executed = self.ledger.add(decided)
         if self.ledger.certified[-1:] != latest_snapshot:
             self._compact(self.ledger.summary())
         oldest = self.pool.oldest()
         replies = self.pool.settle(executed)
+        is_full = len(decided.batch) >= self.config.batch_max and len(self.pool) > 0
+        peers_ahead = sum(height > decided.height + 1 for height in self.reached.values())
+        self.pace.decided(self._now.monotonic_ns, full=is_full, lagging=peers_ahead > self.liars_max)
         passed_over = oldest is not None and oldest == self.pool.oldest()
         self.carried = self.carried + min(len(self.expired), decided.round) if passed_over else 0
         self._go_on(replies)

@@ -19,18 +19,23 @@ class Pace:
         self._was_full = False
 
     def decided(self, now_ns: int, *, full: bool, lagging: bool = False) -> None:
-        """Note that a batch was decided.
+        """Note that a batch was decided. It counts as ``full`` only if requests remain, so idle time is no sample.
 
         A ``lagging`` member learns decisions faster than they were made, so it takes only a first sample. A batch
-        with room to spare removes the slowest sample, or past stalls would cause rejections in a much later burst.
+        that is not full removes the slowest sample, or past stalls would cause rejections in a much later burst.
         """
         samples = self._samples_ns
-        if not full and len(samples) > 1:
+        if not full and samples:
             samples.remove(max(samples))
         elif full and self._was_full and not (lagging and samples):
             samples.append(now_ns - self._at_ns)
             del samples[: -self._samples_max]
         self._at_ns, self._was_full = now_ns, full
+
+    def forget(self) -> None:
+        """Drop all samples after an idle time, in which the cluster's speed may have changed unobserved."""
+        self._samples_ns.clear()
+        self._was_full = False
 
     def batches(self, wait_ns: int) -> int | None:
         """Estimate how many batches (at least 1) can be decided in ``wait_ns``; None without a measurement.

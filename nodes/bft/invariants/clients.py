@@ -3,6 +3,8 @@
 # ruff: noqa: PT018  each assertion is one rule with one message
 from __future__ import annotations
 
+from collections.abc import Container
+
 from nodes import kernel
 from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.invariants.observed import Observed, is_board, is_well_formed
@@ -39,6 +41,8 @@ class Clients:
         """when it decided the latest batch, if that was full"""
         self._paces_ns: tuple[int, ...] = ()
         """the shortest and the longest time from one full batch to the next"""
+        self._backlogs: tuple[Container[tuple[str, int]], ...] = ()
+        """the mempool before each of the last two decisions, as far back as their batches were full"""
 
     def request(self, event: Request) -> None:
         body = dict(event.body)
@@ -62,6 +66,11 @@ class Clients:
             paces_ns = *self._paces_ns, now_ns - self._full_ns
             self._paces_ns = min(paces_ns), max(paces_ns)
         self._full_ns = now_ns if is_full else None
+        self._backlogs = (*self._backlogs[-1:], self.queued) if is_full else ()
+
+    def _knows_pace(self) -> bool:
+        """Return whether the oldest request has waited through two full batches. Older times may be outdated."""
+        return len(self._backlogs) == 2 and self._core.pool.oldest() in self._backlogs[0]
 
     def settle(self) -> None:
         """Check a step that brought requests, or changed the height or the mempool."""
@@ -143,6 +152,6 @@ class Clients:
         ):
             # A rejection would also cancel the client's other requests.
             is_spared = pool[-1] in m.batch or any(c.client == pool[-1].client for c in pool[:-1])
-            assert is_spared or batches * fastest_ns <= MARGIN * wait_ns, (
+            assert is_spared or not self._knows_pace() or batches * fastest_ns <= MARGIN * wait_ns, (
                 f"the node did not reject request {pool[-1].identity}, which had to wait far longer than `wait_ms`"
             )

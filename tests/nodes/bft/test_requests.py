@@ -128,6 +128,7 @@ def test_the_pace_of_a_chain_is_that_of_its_full_batches():
     assert pace.batches(1_000) is None
     pace.decided(5_100, full=True)
     assert pace.batches(1_000) == 10
+    pace.decided(5_200, full=True)
     pace.decided(99_000, full=False)
     pace.decided(200_000, full=True)
     assert pace.batches(1_000) == 10
@@ -164,9 +165,12 @@ def test_a_dead_proposer_counts_in_a_large_cluster():
 def test_stalls_are_forgotten_once_the_load_ends():
     pace = paced([10] * 20 + [900, 900])
     assert pace.batches(500) < 20
-    for now_ns in range(3_000, 3_100):
+    for now_ns in range(3_000, 3_002):
         pace.decided(now_ns, full=False)
     assert pace.batches(500) == 50
+    for now_ns in range(3_002, 3_100):
+        pace.decided(now_ns, full=False)
+    assert pace.batches(500) is None
 
 
 @pytest.mark.parametrize(("ahead", "is_kept"), [(("n1",), False), (("n1", "n2"), True)])
@@ -176,6 +180,7 @@ def test_catching_up_does_not_change_the_pace(ahead, is_kept):
     for number in range(1, 7):
         source.ask("c1", number, write(number))
     core = behind.members["n0"].core
+    behind.ask("c2", 1, write(0), "n0")
     core.pace = paced([10**10] * 3)
     core.pace.decided(0, full=False)
     for peer in ahead:
