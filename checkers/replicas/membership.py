@@ -16,6 +16,7 @@ starts and stops. The first three anomalies apply at the end of the run, after `
 
 ``back-from-the-dead`` is reported only while the member's process is down, so a member that was merely partitioned
 may return. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
+Once a member has forgotten a departed peer (``member_expired``), that peer's incarnations may start anew.
 
 The result's ``coverage`` counts all suspicions and the false ones. A suspicion is false if its target was running and
 no fault had affected the target, or its link to the node that suspected it, within ``settle_s``.
@@ -74,6 +75,7 @@ class _View(msgspec.Struct, gc=False):
 
     ``dead_incarnation`` is the highest incarnation in which the observed member was considered dead or departed.
     ``declared_dead`` holds the trace index and time at which that incarnation was first considered so.
+    ``expired`` says that the observer has forgotten this departure, so that the next view need not follow from it.
     """
 
     state: str
@@ -83,6 +85,7 @@ class _View(msgspec.Struct, gc=False):
     source: str
     dead_incarnation: int = -1
     declared_dead: tuple[int, int] = (-1, 0)
+    expired: bool = False
 
 
 class _Rejoin(msgspec.Struct, gc=False):
@@ -197,9 +200,13 @@ class Membership(FaultAware):
         self._deaths: list[_Claim] = []
         """each time that a member began to take a running member for dead, by its own verdict or another's"""
         self._lives: dict[str, list[_Process]] = {}
+        self._started: dict[str, int] = {}
+        """node -> when its latest process started"""
         self._views: dict[str, dict[str, _View]] = {}  # observer -> member -> view
         self._returns: dict[tuple[str, str], _Rejoin] = {}  # keyed by (observer, member)
         self._forgotten: list[_Rejoin] = []
+        self._expired: set[tuple[str, str, int]] = set()
+        """(observer, member, incarnation) of each departure that has expired"""
         self._claims: dict[tuple[str, str, int], _Claim | None] = {}
         """(member, state, incarnation) -> the first claim that this incarnation of the member is in this state
         (suspect or dead); None if the claim was right, because the member was not running
@@ -223,9 +230,12 @@ class Membership(FaultAware):
         if kind == "member" and node not in self._liars:
             self._events += 1
             self._on_member(event)
+        elif kind == "member_expired":
+            self._expire(node, str(event.data.get("member")))
         elif kind == "started":
             self._lives.setdefault(node, []).append(_Process(True, event.time, event.index))
             self._views[node] = {}
+            self._started[node] = event.time
         elif kind in ENDS:
             self._stopped(node, event, ENDS[kind])
         elif kind in ("paused", "resumed") and node in self._lives:
@@ -240,18 +250,12 @@ class Membership(FaultAware):
         data, member = event.data, str(event.data.get("member"))
         state, incarnation = str(data.get("state")), integer(event, "incarnation")
         if member == event.node:
-            lives = self._lives.get(member)
-            if state == ALIVE:
-                self._announced[member] = incarnation, event.time
-            if state == LEFT:
-                if not incarnation and member not in self._announced:
-                    self._first_left.setdefault(member, event.time)
-                self._stopped(member, event, "left")
-            elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
-                lives.append(_Process(True, event.time, event.index))
+            self._on_own_state(event, state, incarnation)
             return
         views = self._views.setdefault(event.node, {})
         before = views.get(member)
+        if before is not None and before.expired:
+            before = None
         view = _View(state, incarnation, event.time, event.index, str(data.get("from", "")))
         self._remembers(event.node, member, before, view)
         if before is not None:
@@ -261,6 +265,8 @@ class Membership(FaultAware):
         views[member] = view
         if state == LEFT:
             self._removed.append((member, event.time))
+            if (event.node, member, incarnation) in self._expired and self._is_recovering(event):
+                self._expire(event.node, member)
         process = self._lives[member][-1] if member in self._lives else None
         running = process is not None and process.up and not process.paused
         if state == ALIVE:
@@ -277,6 +283,30 @@ class Membership(FaultAware):
         first = self._claims.get((member, DEAD, incarnation)) if state == DEAD and running else None
         if first is not None and (before is None or before.state not in GONE):
             self._deaths.append(_Claim(member, DEAD, first.since, event.time, event.index, event.node))
+
+    def _on_own_state(self, event: TraceEvent, state: str, incarnation: int) -> None:
+        member = event.node
+        lives = self._lives.get(member)
+        if state == ALIVE:
+            self._announced[member] = incarnation, event.time
+        if state == LEFT:
+            if not incarnation and member not in self._announced:
+                self._first_left.setdefault(member, event.time)
+            self._stopped(member, event, "left")
+        elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
+            lives.append(_Process(True, event.time, event.index))
+
+    def _expire(self, observer: str, member: str) -> None:
+        """Note that ``observer`` has forgotten the departure of ``member``, which still counts as gone."""
+        view = self._views.get(observer, {}).get(member)
+        if view is not None and view.state == LEFT:
+            view.expired = True
+            self._expired.add((observer, member, view.incarnation))
+            self._returns.pop((observer, member), None)
+
+    def _is_recovering(self, event: TraceEvent) -> bool:
+        """Return whether an event may come from the replay of its node's log, which does not record expiries."""
+        return event.time <= self._started.get(event.node, 0) + RECOVERY
 
     def _outsiders(self) -> set[str]:
         """Return the nodes that started outside the cluster; who has heard nothing of them holds them absent.

@@ -56,6 +56,54 @@ def test_a_removed_node_is_not_expected_to_hear_a_refutation(removed: str, expec
     assert found(*claims, told("n2", removed, "alive", 3, 9600), history=history) == expected
 
 
+def expired(by: str, member: str, at_ms: int) -> Event:
+    return by, "member_expired", {"member": member}, at_ms
+
+
+def restarted(node: str, at_ms: int) -> list[Event]:
+    return [(node, "killed", {}, at_ms - 100), (node, "started", {}, at_ms)]
+
+
+def test_only_a_forgotten_name_may_return_in_a_lower_incarnation() -> None:
+    left, back = told("n0", "n2", "left", 4, 1000), told("n0", "n2", "alive", 1, 3000)
+    assert found(left, expired("n0", "n2", 2000), back) == []
+    assert found(left, expired("n1", "n2", 2000), back) == ["older-incarnation"]
+    assert found(left, expired("n0", "n1", 2000), back) == ["older-incarnation"]
+    older = told("n0", "n2", "alive", 0, 4000)
+    assert found(left, expired("n0", "n2", 2000), back, older) == ["older-incarnation"]
+
+
+@pytest.mark.parametrize(
+    ("incarnation", "at_ms", "expected"),
+    [(4, 5000, []), (5, 5000, ["older-incarnation"]), (4, 6000, ["older-incarnation"])],
+)
+def test_a_restart_may_replay_a_departure_that_had_expired(
+    incarnation: int, at_ms: int, expected: list[str]
+) -> None:
+    before = [
+        told("n0", "n2", "left", 4, 1000),
+        expired("n0", "n2", 2000),
+        told("n0", "n2", "alive", 1, 3000),
+    ]
+    replay = [told("n0", "n2", "left", incarnation, at_ms), told("n0", "n2", "alive", 1, at_ms)]
+    assert found(*before, *restarted("n0", 5000), *replay) == expected
+
+
+def test_a_rejoin_need_not_be_remembered_once_the_name_was_forgotten() -> None:
+    first = [told("n0", "n2", "left", 2, 500), told("n0", "n2", "alive", 3, 600)]
+    first += [told("n0", "n2", "left", 3, 1000), expired("n0", "n2", 2000)]
+    second = [told("n0", "n2", "alive", 1, 3000), told("n0", "n2", "left", 1, 4000), *restarted("n0", 5000)]
+    second += [told("n0", "n2", "left", 1, 5000), told("n0", "n2", "alive", 2, 7000)]
+    assert found(*first, *second) == []
+
+
+def test_a_forgotten_member_still_counts_as_gone() -> None:
+    forgotten = [told(node, "n2", "left", 1, 1100) for node in ("n0", "n1")]
+    forgotten += [expired(node, "n2", 2000) for node in ("n0", "n1")]
+    assert found(told("n2", "n2", "left", 1, 1000), *forgotten) == []
+    assert found(*forgotten) == ["live-seen-dead"]
+
+
 def test_the_dead_are_known_to_be_dead() -> None:
     gone: list[Event] = [("n2", "killed", {}, 1000)]
     assert found(*gone, told("n0", "n2", "dead", 1, 6000)) == ["dead-seen-alive"]  # n1 has not heard of it
