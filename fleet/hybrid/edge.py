@@ -53,13 +53,13 @@ class TimedMembership(Membership):
             self.since_ns[claim.member] = now_ns
         super()._believe(claim, now_ns)
 
-    def forget_departed(self, time_ms: int) -> bool:
+    def forget_departed(self, time_ms: int, *, may_date: bool) -> bool:
         """Postpone the expiry of voters. One may lead, and nodes without a vote have its address only from gossip."""
         halfway_ms = time_ms - self._config.forget_after_s * 1000 // 2
         for claim in self.members.departures():
             if claim.member in self.voters and UNDATED < claim.left_ms <= halfway_ms:
                 self._date(claim.member, time_ms)
-        return super().forget_departed(time_ms)
+        return super().forget_departed(time_ms, may_date=may_date)
 
     def _drop_strangers(self) -> None:
         super()._drop_strangers()

@@ -33,6 +33,11 @@ class Clocks:
         number of the answer that showed it; oldest first
         """
 
+    @property
+    def known(self) -> int:
+        """How many clocks count for the median, including this member's own."""
+        return 1 + len(self._heard)
+
     def asked(self, seq: int, now: Now) -> None:
         self._asked[seq] = now.monotonic_ns
         if len(self._asked) > ASKED_MAX:

@@ -108,6 +108,8 @@ class Gossip:
         """how many more probe intervals this member detects no failures, being slow itself (Lifeguard 3.1)"""
         self.status: dict[str, Any] = {}
         """the last ``status`` event written to the trace"""
+        self._left_ns = 0
+        """when this node left, by its monotonic clock"""
         self._now = Now(0, 0)
         if config.discover:  # only then is it an ``IntroducingCore``, which hosts expect to learn addresses
             self.address = self._address
@@ -168,8 +170,19 @@ class Gossip:
         for claim in claims:
             if claim.member == peer:
                 self.membership.note_address(claim)
-        for part in parts(others, self.config.message_bytes_max):
-            self.out.send(peer, News(part, ()))
+        if not self._may_have_forgotten(claims):
+            for part in parts(others, self.config.message_bytes_max):
+                self.out.send(peer, News(part, ()))
+
+    def _may_have_forgotten(self, claims: tuple[Claim, ...]) -> bool:
+        """Return whether a peer's claims may omit nodes because they left after this one and have expired.
+
+        Such a peer knows of this node's departure. A new one does not, or has only found its seed dead.
+        """
+        is_long_ago = self._now.monotonic_ns - self._left_ns >= self.config.forget_after_s * 1000 * MS // 2
+        return is_long_ago and any(
+            claim.member == self.id and claim.state == "left" and claim.incarnation for claim in claims
+        )
 
     # --- startup and timers -------------------------------------------------------------------------------
 
@@ -386,12 +399,24 @@ class Gossip:
     def _reconnect(self) -> None:
         if self.membership.left:
             return
-        if self.config.discover and self.membership.forget_departed(self._time() // MS):
-            self.replica.drop_strangers()
+        if self.config.discover:
+            self._forget_departed()
         self._contact_gone()
         self.membership.reap(self._now.monotonic_ns)
         self._compact()
         self._tick(RECONNECT, self._reconnect_ns())
+
+    def _forget_departed(self) -> None:
+        """Date new departures, and forget those that have expired.
+
+        The median of two clocks is the earlier one. A slow clock then only delays this member's forgetting, but its
+        date would make all members forget at once. So a date takes three clocks, if the cluster has that many.
+        """
+        members, clocks = self.members, self.clocks
+        clocks.forget(members.has_left, alone=members.alone)
+        time_ms = clocks.read(self._now, alone=members.alone) // MS
+        if self.membership.forget_departed(time_ms, may_date=clocks.known >= min(3, members.size)):
+            self.replica.drop_strangers()
 
     def _reconnect_ns(self) -> int:
         """Return the time until the next attempt to reconnect, which is shorter if most neighbours are dead.
@@ -517,6 +542,7 @@ class Gossip:
         """Leave the cluster gracefully: announce it, hand off local updates, and reject requests until restarted."""
         self.membership.announce("left")
         self.membership.left = True
+        self._left_ns = self._now.monotonic_ns
         self.joined = False
         self._tick(PUSH_PULL, self.config.gossip_interval_ms * MS, first=True)
         return {"type": "leave_ok"}

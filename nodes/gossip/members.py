@@ -104,6 +104,10 @@ class Members:
         """Return whether the address book has this name."""
         return name in self._places
 
+    def is_configured(self, name: str) -> bool:
+        """Return whether the settings name a node, which therefore always stays in the view."""
+        return name in self._configured or name in self._start
+
     def is_stranger(self, name: str) -> bool:
         """Return whether, with ``discover``, a node was never heard of or was forgotten."""
         return self._open and name not in self._places
@@ -164,7 +168,7 @@ class Members:
         Without its claim, a founder would count as alive again.
         """
         self.checksum ^= self._mark(name)
-        if name in self._configured or name in self._start:
+        if self.is_configured(name):
             self._expired.add(name)
         else:
             del self._differing[name]
@@ -172,8 +176,14 @@ class Members:
             self._places = places(self.names)
 
     def _mark(self, name: str) -> int:
-        """Return a node's share of the checksum."""
+        """Return a node's share of the checksum.
+
+        With ``discover``, members ignore the news that an unknown node is gone in incarnation 0, as when the settings
+        of a new node name a forgotten one. So it has no share.
+        """
         incarnation, state = self.of(name)
+        if self._open and not incarnation and state in GONE:
+            return 0
         is_initial = (incarnation, state) == (0, "alive" if name in self._start else "left")
         return 0 if is_initial or name in self._expired else mark(f"{name} {state} {incarnation}")
 

@@ -164,7 +164,7 @@ class Membership:
                 self._hear_of_itself(claim)
             elif self._predates_removal(claim):
                 self.remove(claim, now_ns, expires=bool(self.members.claim(claim.member).left_ms))
-            elif self._has_expired(claim) and self.members.is_stranger(claim.member):
+            elif self._has_expired(claim) and self._may_have_forgotten(claim.member):
                 continue
             elif claim.state == "dead" and self._is_lone_verdict(claim):
                 self.hear([replace(claim, state="suspect")], now_ns)
@@ -295,15 +295,16 @@ class Membership:
 
     # --- forgetting the nodes that have left --------------------------------------------------------------
 
-    def forget_departed(self, time_ms: int) -> bool:
+    def forget_departed(self, time_ms: int, *, may_date: bool) -> bool:
         """Date new departures, and forget those that have expired. Return whether any has.
 
-        ``time_ms`` is the cluster's time, or 0 if this member does not know it.
+        ``time_ms`` is the cluster's time, or 0 if this member does not know it. ``may_date``: whether it is reliable
+        enough for a date.
         """
         if time_ms <= UNDATED:
             return False
         self._horizon_ms = time_ms - self._config.forget_after_s * 1000
-        for claim in self.members.departures():
+        for claim in self.members.departures() if may_date else ():
             if claim.left_ms == UNDATED or (not claim.left_ms and claim.by == claim.member):
                 self._date(claim.member, time_ms)
         expired = [claim.member for claim in self.members.departures() if self._has_expired(claim)]
@@ -316,6 +317,14 @@ class Membership:
 
     def _has_expired(self, claim: Claim) -> bool:
         return UNDATED < claim.left_ms <= self._horizon_ms
+
+    def _may_have_forgotten(self, member: str) -> bool:
+        """Return whether a node is unknown, or may have joined again after it was forgotten.
+
+        Its incarnations then start anew. If it is in fact gone, the departure counts once it is suspected.
+        """
+        is_alive = self.members.of(member)[1] == "alive"
+        return self.members.is_stranger(member) or (is_alive and not self.members.is_configured(member))
 
     def _has_later_date(self, claim: Claim) -> bool:
         """Return whether a claim postpones a known departure. The latest date wins, so that all members agree."""

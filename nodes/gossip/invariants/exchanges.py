@@ -25,6 +25,8 @@ class Exchanges:
         self._seen, self._core = seen, seen.core
         self.attempts: list[set[str]] = []
         """the targets of the latest attempts to reconnect, while the same members were dead or had left"""
+        self.left_ns = -1
+        """when the node left; -1 until then"""
         self.has_handed_off = False
         """whether a peer has shown all of the node's updates since it left"""
 
@@ -133,6 +135,14 @@ class Exchanges:
         self._check_address(src, message)
         core, told = self._core, self._seen.told(src)
         mentioned = {src, core.id, *(claim.member for claim in message.claims)}
+        half_ns = core.config.forget_after_s * 1000 * MS // 2
+        knows_departure = any(
+            claim.member == core.id and claim.state == "left" and claim.incarnation
+            for claim in message.claims
+        )
+        if knows_departure and self._seen.now.monotonic_ns - self.left_ns >= half_ns:
+            require(told.keys() <= {core.id}, f"the node had left long ago, but still referred {src}")
+            return
         for claim in core.members.differing():
             if claim.state == "alive" and claim.member not in mentioned:
                 require(claim.member in told, f"the node had left, and did not refer {src} to {claim.member}")

@@ -393,6 +393,8 @@ class Node:
 
     def _check_departed(self, event: Any) -> None:
         seen, exchanges = self.seen, self._exchanges
+        if exchanges.left_ns < 0:
+            exchanges.left_ns = seen.now.monotonic_ns
         self._repair.check_departed(event, self._reports)
         self._reports = []
         for send in seen.sends:

@@ -84,6 +84,8 @@ class View:
         if may_ignore and member not in core.members.names:
             return
         held = core.members.claim(member)
+        if claim.left_ms > UNDATED and held.state == "alive" and not core.members.is_configured(member):
+            return  # it may have been forgotten, and have joined again
         least = "suspect" if claim.state == "dead" else claim.state
         if (held.incarnation, RANK[held.state]) < (claim.incarnation, RANK[least]):
             raise AssertionError(
@@ -318,10 +320,11 @@ class View:
         """Check what the node derives from its view."""
         self.has_changed = False
         core, members = self._core, self._core.members
+        unshared = {(0, state) for state in GONE if core.config.discover}
         differing = frozenset(
             (name, held)
             for name, held in self.held.items()
-            if held != self._initial(name) and name not in self._expired
+            if held != self._initial(name) and held not in unshared and name not in self._expired
         )
         self._seen.cluster.views.check(differing, members.checksum)
         if len(members.names) > NODES_MAX:

@@ -8,7 +8,7 @@ import pytest
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
-from nodes.gossip.messages import Ack, Claim, Compare, News, Ping, PushPull
+from nodes.gossip.messages import UNDATED, Ack, Claim, Compare, News, Ping, PushPull
 from nodes.gossip.system import SYSTEM
 from nodes.kernel import Now, Receive, Record
 from tests.fleet.hybrid.net import MS, Net
@@ -202,6 +202,65 @@ def test_one_wrong_clock_does_not_move_the_expiry(net, node, ahead_ms):
     assert net.run(2000).listing("x") == []
 
 
+@pytest.mark.parametrize("delay_ms", range(0, 200, 40))
+def test_a_slow_clock_does_not_date_a_removal_before_it_is_outvoted(delay_ms):
+    net = with_visitor(probe_interval_ms=600).run(delay_ms)
+    net.ahead_ms["a"] = -YEAR_MS
+    net.run(3000).kill("x")
+    net.start("a")
+    net.ask("a", type="force_leave", member="x")
+    assert net.run(FORGET_MS - 1000).listing("x") == ["a", "b", "c"]
+    assert net.run(4000).listing("x") == []
+
+
+@pytest.mark.parametrize("founders", ["a", "ab"])
+def test_a_cluster_with_fewer_than_three_clocks_forgets_too(founders):
+    net = CheckedNet().found(*founders).join("x", seed="a").run(1500).depart("x")
+    assert net.run(FORGET_MS + 1000).listing("x") == []
+
+
+def test_a_departed_node_that_still_runs_does_not_bring_back_a_forgotten_name(net):
+    net.ask("c", type="leave")
+    net.run(1000).depart("x").run(FORGET_MS + 3000)
+    assert ["x" in net.states(node) for node in "ab"] == [False, False]
+
+
+def test_a_seed_that_left_long_ago_still_refers_a_new_node(net):
+    net.ask("c", type="leave")
+    net.run(FORGET_MS + 1000).join("z", seed="c").run(2000)
+    assert net.states("a")["z"] == net.states("z")["a"] == "alive"
+
+
+@pytest.mark.parametrize("reap_after_s", [2, 600])
+def test_a_new_node_whose_settings_name_a_forgotten_node_agrees_with_the_others(reap_after_s):
+    net = with_visitor(reap_after_s=reap_after_s).depart("x").run(FORGET_MS + 1000)
+    net.seeds["z"], net.books["z"] = ("a", "x"), {name: f"{name}:1" for name in "axz"}
+    net.start("z")
+    assert net.run(8000).listing("x") == ["z"]
+    assert net.agrees()
+
+
+def test_an_expired_departure_in_a_log_does_not_evict_a_node_that_has_rejoined(net):
+    for _ in range(3):  # to raise its incarnation
+        net.start("x")
+        net.run(600)
+    net.depart("x").run(FORGET_MS + 1000).kill("c")
+    del net.disks["x"]
+    net.start("x")
+    net.run(2000).events.clear()
+    net.start("c")
+    changes = [(node, data) for node, kind, data in net.run(3000).events if kind == "member" and node != "c"]
+    assert [node for node, data in changes if data["state"] == "left"] == []
+    assert {net.states(node)["x"] for node in net.cores} == {"alive"}
+
+
+def test_a_node_that_was_cut_off_accepts_the_expired_departure_of_a_founder(net):
+    net.apart = {"b"}
+    net.depart("c").run(FORGET_MS + 1000).apart = set()
+    assert net.run(3000).states("b")["c"] == "left"
+    assert net.agrees()
+
+
 def test_an_accusation_that_was_never_sent_does_not_outlive_its_node():
     node = One(n=4, discover=True, forget_after_s=1)
     node.receive("n1", News((Claim("x", "suspect", 1, "n1"), Claim("x", "suspect", 1, "n2"))))
@@ -265,7 +324,7 @@ def reap_with_date(membership, now_ns):
     ("owner", "method", "mistake", "words"),
     [
         (Membership, "_has_expired", lambda *_: False, "failed to forget"),
-        (Membership, "_has_expired", lambda *_: True, "forgot x before"),
+        (Membership, "_has_expired", lambda _, claim: claim.left_ms > UNDATED, "forgot x before"),
         (Membership, "reap", reap_with_date, "cut off"),
         (Members, "forget", lambda members, name: members._expired.add(name), "checksum"),
     ],
