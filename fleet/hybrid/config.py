@@ -134,7 +134,6 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     del drawn["session_ms"]  # nodes outside the core repeat requests for as long as their clients wait
     drawn = {name: value for name, value in drawn.items() if name not in FIXED}
     del drawn["waiting_bytes_max"]  # it suits three clients; with more, one of them may never get its turn
-    drawn.pop("forget_after_s", None)  # the `membership` checker assumes that a view forgets no incarnation
     election_ms = config["election_ms_max"]
     return {
         **drawn,

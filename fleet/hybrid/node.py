@@ -190,11 +190,19 @@ class Hybrid:
         elif event.name not in edge.timers:
             self._batch.append(event)
         else:
+            listed = len(edge.members.names)
             self._to_gossip(event)
+            if len(edge.members.names) < listed:
+                self._drop_strangers()
             self.pieces.expire(self._now.monotonic_ns)
             if edge.useless * RECORD_BYTES > self.raft.core.snapshots.bytes:
                 edge.useless = 0
                 self._batch.append(Timer(SNAPSHOT))
+
+    def _drop_strangers(self) -> None:
+        voter = self.raft.core
+        voter.drop_strangers()
+        self.pieces.able = {name: able for name, able in self.pieces.able.items() if voter.knows(name)}
 
     def _on_request(self, event: Request) -> None:
         kind = event.body.get("type")

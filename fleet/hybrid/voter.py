@@ -153,6 +153,16 @@ class Voter(Member):
         self._probe = (0, LONG_AGO)
         super()._lead()
 
+    def knows(self, name: str) -> bool:
+        """Return whether a node is in the core or in gossip's view."""
+        return name in self.members or self.edge.members.is_listed(name)
+
+    def drop_strangers(self) -> None:
+        """Drop what is left of the nodes that gossip has forgotten."""
+        for table in (self._polls, self._heard_ns, self._tried_ns, self._versions):
+            for name in [name for name in table if not self.knows(name)]:
+                del table[name]
+
     def _on_seek(self, src: str, m: Seek) -> None:
         if self.role is not LEADER:
             return

@@ -18,3 +18,20 @@ def test_a_forgotten_node_that_still_runs_stays_in_contact_with_the_leader():
     leader = net.run(6000).leader("a")
     assert "d" not in net.status(leader)["machines"]
     assert net.leader("d") == leader
+
+
+def test_no_table_of_the_leader_keeps_a_forgotten_name():
+    net = Net(forget_after_s=2).found(*"abc").join("d", "e", seed="a").run(2000)
+    leader = net.cores[net.leader("a")]
+    voter = leader.raft.core
+    voter._tried_ns["d"] = net.now
+
+    def tables_with(name):
+        tables = voter._polls, voter._heard_ns, voter._tried_ns, voter._versions, leader.pieces.able
+        return sum(name in table for table in tables)
+
+    assert (tables_with("d"), tables_with("e")) == (5, 4)
+    net.ask("d", type="leave")
+    net.run(500).kill("d")
+    net.run(4000)
+    assert (tables_with("d"), tables_with("e")) == (0, 4)
