@@ -1,7 +1,7 @@
 """Local worker processes, each executing one run at a time.
 
-Workers are spawned rather than forked, so no thread state leaks from the parent. They ignore Ctrl-C, which the
-parent handles, and exit when their pipe to the parent closes.
+Workers are forked from a warm server (harness/live/forking.py) or spawned, so no thread state leaks from the parent.
+They ignore Ctrl-C, which the parent handles, and exit when their pipe to the parent closes.
 """
 
 from __future__ import annotations
@@ -14,13 +14,15 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from multiprocessing.connection import Connection
 from threading import Event, Lock
 from typing import Any, Self, TypeVar
 
 from harness.campaigns.jobs import Batch, DiedError, Job, attempt
 from harness.live.cut_off import cut_off_when
+from harness.live.faults import lazyfs
+from harness.live.forking import ForkServer
 from harness.planning.spec import RunSpec
 from splitbrain_io.platforms import is_linux
 
@@ -31,6 +33,8 @@ IDLE_S = 60.0
 """a process that gets nothing to do for this long ends"""
 EXIT_S = 2.0
 """how long an idle process may take to exit; a user's driver may wait for a dead server when Python exits"""
+WARM = ("harness.running.run", "harness.report", "harness.live.third_party.processes")
+"""what workers would otherwise import at their first run"""
 _STARTING = Lock()
 """keeps a new worker from inheriting the pipe of another"""
 
@@ -42,22 +46,14 @@ class IdleExitError(DiedError):
 class RunProcess:
     """A local worker process. It runs functions in its main thread, where signal-based resource limits work."""
 
-    def __init__(self) -> None:
+    def __init__(self, server: ForkServer | None = None) -> None:
         here, there = socket.socketpair()
         for end in (here, there):
             end.setblocking(True)  # even if the user has set a default timeout
         self._pipe = Connection(here.detach())
         # This process closes its copy of the child's end. Otherwise the pipe would stay open when the child dies.
-        with _STARTING, there:
-            there.set_inheritable(not is_linux())  # Windows has no ``pass_fds``
-            arguments = [str(there.fileno()), os.environ.get("PYTHONPATH", "")]
-            self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "splitbrain_loader", __name__, *arguments],
-                pass_fds=[there.fileno()] if is_linux() else (),
-                close_fds=is_linux(),
-                stdin=subprocess.DEVNULL,
-                env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
-            )
+        with there:
+            self._process = _spawned(there) if server is None else server.fork([], {}, there.fileno())
 
     @property
     def alive(self) -> bool:
@@ -88,10 +84,27 @@ class RunProcess:
         self._process.terminate()
 
 
-class Processes:
-    """A pool of local worker processes that grows to the number of concurrent calls."""
+def _spawned(pipe: socket.socket) -> subprocess.Popen[bytes]:
+    with _STARTING, pipe:
+        pipe.set_inheritable(not is_linux())  # Windows has no ``pass_fds``
+        arguments = [str(pipe.fileno()), os.environ.get("PYTHONPATH", "")]
+        return subprocess.Popen(
+            [sys.executable, "-P", "-m", "splitbrain_loader", __name__, *arguments],
+            pass_fds=[pipe.fileno()] if is_linux() else (),
+            close_fds=is_linux(),
+            stdin=subprocess.DEVNULL,
+            env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
+        )
 
-    def __init__(self) -> None:
+
+class Processes:
+    """A pool of local worker processes that grows to the number of concurrent calls.
+
+    They are forked from ``server`` if that is given. Otherwise each imports the code afresh.
+    """
+
+    def __init__(self, server: ForkServer | None = None) -> None:
+        self._server = server
         self._idle: list[RunProcess] = []
         self._busy: set[RunProcess] = set()
         self._over = False
@@ -101,7 +114,7 @@ class Processes:
         try:
             return self._called(self._taken(), function, argument)
         except IdleExitError:
-            return self._called(RunProcess(), function, argument)
+            return self._called(RunProcess(self._server), function, argument)
 
     def _called(self, process: RunProcess, function: Callable[[A], T], argument: A) -> T:
         self._busy.add(process)
@@ -121,7 +134,7 @@ class Processes:
                 if process.alive:
                     return process
                 process.end()
-        return RunProcess()
+        return RunProcess(self._server)
 
     def stop_idle(self) -> None:
         """Stop the idle workers, so that later calls start new ones with freshly imported code."""
@@ -142,7 +155,9 @@ class LocalPool:
 
     def __init__(self, runs: int) -> None:
         self._runs = runs
-        self._processes = Processes()
+        self._closing = ExitStack()
+        server = self._closing.enter_context(ForkServer(__name__, *WARM)) if is_linux() else None
+        self._processes = Processes(server)
         self._threads = ThreadPoolExecutor(runs, "splitbrain-run")
 
     def __enter__(self) -> Self:
@@ -152,6 +167,7 @@ class LocalPool:
         self._processes.end()
         self._threads.shutdown()
         self._processes.stop_idle()
+        self._closing.close()
 
     def capacity(self) -> int:
         return self._runs
@@ -194,10 +210,17 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
 def work(pipe: Connection) -> None:
     """Call the functions that arrive on the pipe and send back results, until it closes or idles for ``IDLE_S``."""
     signal.signal(signal.SIGINT, lambda *_: None)  # nodes would inherit SIG_IGN
-    with suppress(EOFError, OSError):
+    with (
+        lazyfs.SERVER,
+        suppress(EOFError, OSError),
+    ):  # the file systems of all runs are forked from one server
         while pipe.poll(IDLE_S):
             function, argument = pipe.recv()
             pipe.send(function(argument))
+
+
+def main(arguments: list[str]) -> None:
+    work(Connection(int(arguments[0])))
 
 
 if __name__ == "__main__":
@@ -205,4 +228,4 @@ if __name__ == "__main__":
     del os.environ["PYTHONPATH"]
     os.environ.update({"PYTHONPATH": sys.argv[2]} if sys.argv[2] else {})
     gc.freeze()  # the modules stay, so neither a run nor the exit needs to scan them
-    work(Connection(int(sys.argv[1])))
+    main(sys.argv[1:])

@@ -15,20 +15,21 @@ import math
 import os
 import re
 import shutil
+import socket
 import subprocess
 import sys
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
 
 import msgspec
 
-import harness
 from harness.errors import one_line
 from harness.live.errors import StartError
 from harness.live.faults.disk_errors import FAILED_SYNC, DiskCounts
+from harness.live.forking import Forked, ForkServer
 from harness.live.reaper import start_time
 from nemeses.port import DiskTrouble, NodeState
 
@@ -37,7 +38,8 @@ KIND = "fuse.splitbrain"
 SOURCE = "splitbrain-"
 PATIENCE_S = 30.0
 NO_FUSERMOUNT = "fusermount3 is not on the PATH (Debian: fuse3)"
-PACKAGES = str(Path(harness.__file__).absolute().parent.parent)
+SERVER = ForkServer("harness.live.faults.mount")
+"""It runs while any folder is mounted. A process that makes many runs keeps it running in between."""
 
 
 def missing() -> str:
@@ -81,7 +83,9 @@ class Lossy:
         self._name = name
         self._write_back_s = write_back_s
         self._folder = folder
-        self._process: asyncio.subprocess.Process | None = None
+        self._process: Forked | None = None
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._closing = ExitStack()
 
     async def open(self) -> None:
         """Mount the folder, if it is not mounted. Raises StartError."""
@@ -91,16 +95,15 @@ class Lossy:
 
     async def _mount(self) -> None:
         source = f"{SOURCE}{os.getpid()}-{start_time(os.getpid())}"
-        with (self._folder.parent / "mount.log").open("ab") as log:
-            self._process = await asyncio.create_subprocess_exec(
-                *(sys.executable, "-P", "-m", "harness.live.faults.mount"),
-                *(str(self._folder), str(self._folder.parent / "limbo"), source, str(self._write_back_s)),
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                env={**os.environ, "PYTHONPATH": PACKAGES},
-                start_new_session=True,
-            )
+        places = (self._folder.absolute(), self._folder.absolute().parent / "limbo")
+        arguments = [*map(str, places), source, str(self._write_back_s), str(os.getpid())]
+        server = self._closing.enter_context(SERVER)
+        here, there = socket.socketpair()
+        there.setblocking(True)  # even if the user has set a default timeout
+        self._streams = await asyncio.open_unix_connection(sock=here)
+        with there, (self._folder.parent / "mount.log").open("ab") as log:
+            streams = {0: there.fileno(), 1: there.fileno(), 2: log.fileno()}
+            self._process = server.fork(arguments, streams)
         await self._answer("mounted")
 
     async def lose(self, seed: int) -> dict[str, int]:
@@ -169,11 +172,10 @@ class Lossy:
 
         async def exchange() -> str:
             async with self._exchanging:
-                assert self._process is not None
-                assert self._process.stdin is not None
+                assert self._streams is not None
                 with suppress(OSError):  # the FUSE process has died, which is reported below
-                    self._process.stdin.write(f"{command}\n".encode())
-                    await self._process.stdin.drain()
+                    self._streams[1].write(f"{command}\n".encode())
+                    await self._streams[1].drain()
                 answers = [await self._answer(word) for word in words]
                 return answers[0]
 
@@ -186,24 +188,26 @@ class Lossy:
             self._process = None
         if process is None:
             return
-        assert process.stdin is not None
-        process.stdin.close()
+        assert self._streams is not None
+        with suppress(OSError):  # the FUSE process has died
+            self._streams[1].write_eof()
         try:
-            async with asyncio.timeout(PATIENCE_S):
-                await process.wait()
-        except TimeoutError:
+            await asyncio.to_thread(process.wait, PATIENCE_S)
+        except subprocess.TimeoutExpired:
             process.kill()
-            await process.wait()
+            await asyncio.to_thread(process.wait)
+        finally:
+            self._streams[1].close()
+            self._closing.close()
         if process.returncode:
             _unmount(self._folder)
 
     async def _answer(self, word: str) -> str:
-        assert self._process is not None
-        assert self._process.stdout is not None
+        assert self._streams is not None
         try:
             async with asyncio.timeout(PATIENCE_S):
-                line = (await self._process.stdout.readline()).decode().strip()
-        except TimeoutError:
+                line = (await self._streams[0].readline()).decode().strip()
+        except (TimeoutError, ConnectionError):
             line = ""
         said, _, rest = line.partition(" ")
         if said != word:

@@ -1,6 +1,6 @@
 """The process that serves one member's folder over FUSE.
 
-    python -m harness.live.faults.mount FOLDER LIMBO SOURCE WRITE_BACK_S
+Its arguments are FOLDER, LIMBO, SOURCE, WRITE_BACK_S and the pid of the harness. lazyfs.py forks it.
 
 The mount covers FOLDER itself; this process accesses the underlying files through a descriptor opened before
 mounting. LIMBO is a directory that holds deleted files until their deletion is durable (unsynced.py). The process
@@ -78,16 +78,13 @@ def say(line: str) -> None:
     sys.stdout.flush()
 
 
-def _is_harness(thread: int) -> bool:
-    return Path(f"/proc/{os.getppid()}/task/{thread}").exists()
-
-
 class Operations(mfusepy.Operations):  # type: ignore[misc]
     """The FUSE callbacks, which delegate to a ``Disk``."""
 
     use_ns = True
 
-    def __init__(self, disk: Disk, faulty: FaultyDisk) -> None:
+    def __init__(self, disk: Disk, faulty: FaultyDisk, harness: int) -> None:
+        self._harness = harness
         self._disk = disk
         self._faulty = faulty
 
@@ -100,10 +97,13 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         if self._faulty.trouble == DiskTrouble():
             return False
         caller = mfusepy.fuse_get_context()[2]
-        return caller != 0 and not _is_harness(caller)
+        return caller != 0 and not self._is_harness(caller)
+
+    def _is_harness(self, thread: int) -> bool:
+        return os.path.exists(f"/proc/{self._harness}/task/{thread}")
 
     def _note_write(self) -> None:
-        if not self._faulty.has_written and not _is_harness(mfusepy.fuse_get_context()[2]):
+        if not self._faulty.has_written and not self._is_harness(mfusepy.fuse_get_context()[2]):
             self._faulty.note_write()
 
     def _check_writable(self, *, needs_space: bool = False) -> None:
@@ -277,7 +277,8 @@ class Session(mfusepy.FUSE):  # type: ignore[misc]
 class Mount:
     """The FUSE server of one folder. It remounts after each simulated power loss and exits when stdin closes."""
 
-    def __init__(self, folder: Path, limbo: Path, source: str, write_back_s: float) -> None:
+    def __init__(self, folder: Path, limbo: Path, source: str, write_back_s: float, harness: int) -> None:
+        self._harness = harness
         self._folder = folder
         self._limbo = limbo
         self._source = source
@@ -306,7 +307,7 @@ class Mount:
         self._ended, self._interrupted = threading.Event(), False
         try:
             Session(
-                Operations(self._disk, self._faulty),
+                Operations(self._disk, self._faulty, self._harness),
                 str(self._folder),
                 foreground=True,
                 nothreads=True,
@@ -366,5 +367,8 @@ class Mount:
             )  # libfuse ends the session
 
 
-if __name__ == "__main__":
-    Mount(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3], float(sys.argv[4])).serve()
+def main(arguments: list[str]) -> None:
+    folder, limbo, source, write_back_s, harness = arguments
+    os.setsid()
+    Mount(Path(folder), Path(limbo), source, float(write_back_s), int(harness)).serve()
+    os._exit(0)  # freeing the objects of the process that it was forked from would only copy their pages
