@@ -11,7 +11,6 @@ from typing import Any
 from urllib.parse import quote
 
 import msgspec
-from msgspec.structs import astuple
 
 from harness.campaigns import histograms
 from harness.campaigns.distinct_failures import distinct
@@ -49,7 +48,15 @@ class Row(msgspec.Struct):
     @property
     def bite(self) -> str:
         by_type = sorted(self.run.bite.items())
-        return ", ".join(f"{name} {bite.effective} of {sum(astuple(bite))}" for name, bite in by_type)
+        return ", ".join(
+            f"{name} {n.effective} of {n.effective + n.ineffective + n.unfired}" for name, n in by_type
+        )
+
+    @property
+    def command(self) -> str:
+        """The command that makes the report of a valid run that has none, and otherwise repeats the run."""
+        is_stored = self.run.kept and self.run.verdict == "valid" and not self.link
+        return self.run.replay.replace("replay", "report", 1) if is_stored else self.run.replay
 
 
 REWRITTEN_MAX = 5

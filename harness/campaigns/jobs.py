@@ -9,7 +9,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Protocol, Self
+from typing import TYPE_CHECKING, Any, Protocol, Self
 
 import msgspec
 
@@ -32,11 +32,14 @@ from harness.planning.plan import looked_up
 from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
 from harness.running.point_tally import tally_file
-from harness.running.resource_use import Meter, mark_of
+from harness.running.resource_use import Use, reaped_cpu_s
 from harness.storage import node_data
 from harness.storage.history_cache import TWIN
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
+
+if TYPE_CHECKING:
+    from harness.running.run import Outcome
 
 PATIENCE_S = 60.0
 TRIES = 3
@@ -59,6 +62,8 @@ class Job(msgspec.Struct, frozen=True):
     within_s: float = math.inf
     program: str = ""
     """what the campaign calls the run's ``bin``; by default, its file name"""
+    reports_valid: bool = True
+    """whether the run gets a report even if it is valid"""
 
     @property
     def name(self) -> str:
@@ -102,10 +107,11 @@ def make(job: Job, folder: Path) -> Entry:
         outcome = execute(spec, folder, report=False)
     else:
         cut_off.sleep(job.delay_s)
-        with _start_or_later(folder), Meter(mark_of(folder)) as meter:
+        before_s = reaped_cpu_s()
+        with _start_or_later(folder):
             campaign = Path(job.folder.removesuffix(job.relative))
             outcome = execute(spec, folder, report=False, points_file=tally_file(campaign, spec.system))
-        entry.use = meter.use
+        entry.use = _whole_use(outcome, reaped_cpu_s() - before_s)
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
     if entry.verdict != "valid" and (warning := starvation(outcome.summary, outcome.results)):
@@ -159,6 +165,14 @@ def make(job: Job, folder: Path) -> Entry:
         for name in (*DROPPED, TWIN):
             (folder / name).unlink(missing_ok=True)
     return entry
+
+
+def _whole_use(outcome: Outcome, reaped_s: float) -> Use | None:
+    """Return what a run's phases used, with the time for building its network and for checking it."""
+    if outcome.use is None:
+        return None
+    cpu_s = round(max(outcome.use.cpu_s, reaped_s), 3)
+    return msgspec.structs.replace(outcome.use, elapsed_s=outcome.summary["elapsed_s"], cpu_s=cpu_s)
 
 
 @contextmanager
@@ -225,7 +239,7 @@ def make_with_steps(job: Job, folder: Path) -> Entry | Failure:
 
 def with_report(job: Job, outcome: Entry | Failure) -> Entry | Failure:
     """Write the report of a run that has ended."""
-    if isinstance(outcome, Failure):
+    if isinstance(outcome, Failure) or (outcome.verdict == "valid" and not job.reports_valid):
         return outcome
 
     def reported() -> Entry:

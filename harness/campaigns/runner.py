@@ -466,7 +466,9 @@ class CampaignRunner:
         self._code.starting(run.number)
         run = msgspec.structs.replace(run, spec=spec)
         within_s = self._work.within_s() + (self._work.overtime_s if run.number in self._doubtful else 0.0)
-        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s, program=program)
+        job = Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s, program=program)
+        # Few of a hunt's valid runs are ever read.
+        return msgspec.structs.replace(job, reports_valid=keep == "all" or self._work.real_base is None)
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         if isinstance(job, Batch):

@@ -19,6 +19,7 @@ from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults.cables import Cables
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
+from harness.live.file_changes import FileChanges
 from harness.live.links.linkfaults import LinkFaults, Replies
 from harness.live.links.message_replies import MessageReplies
 from harness.live.links.recorded_network import RecordedNetwork
@@ -33,7 +34,7 @@ from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Member
 from harness.live.members.router import Router
 from harness.live.members.startup import StartRules, Startup, until_serving
-from harness.live.node_logs import watch_sizes
+from harness.live.node_logs import note_size
 from harness.live.operators import Operator
 from harness.live.runtime import LiveRuntime, cancel_all, line
 from harness.live.third_party.maintenance import Maintenance
@@ -47,7 +48,7 @@ from harness.planning.subject import Subject, fair_damage
 from harness.planning.upgrades import version_names
 from harness.running.caller import client_name, expel, farewell
 from harness.running.membership_changes import Roster
-from harness.storage.logs import write_times
+from harness.storage.logs import LOG_FILE, write_times
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
@@ -68,7 +69,6 @@ INIT_PROCESS = 1_100_000_000
 READING_S = 0.5
 Hear = Callable[[str, Line], None]
 """called with each trace event as it happens: the node, and the line that it wrote"""
-POLL_S = 0.005
 
 
 class Containers(Protocol):
@@ -172,6 +172,9 @@ class LiveCluster(LiveRuntime):
         self._link_faults = LinkFaults(self.network, firewall, netem)
         self._power = {name: streams.stream("power", name) for name in self.nodes}
         self._follower = Follower(hear, subject.roles)
+        self.files = FileChanges(self.folders.values())
+        self.files.on("trace-", self._follower.poll)
+        self.files.on(LOG_FILE, self._date_logs)
         self._control_id = 0
         self._restarting: set[str] = set()
         """the nodes that have crashed, and that an operator will restart"""
@@ -208,8 +211,6 @@ class LiveCluster(LiveRuntime):
             await asyncio.gather(*tasks)
         finally:
             await cancel_all(tasks)
-        if self.traced:
-            self.spawn(self._follow())
         for operator in self._operators:
             await operator.set_up()
         await self._cost_meter.begin()
@@ -255,9 +256,18 @@ class LiveCluster(LiveRuntime):
             await operator.close()
 
     async def watch_logs(self) -> None:
+        """Follow the nodes' traces, logs and other output until this coroutine is cancelled."""
+        try:
+            await self.files.follow()
+        except Exception as e:  # noqa: BLE001  nothing awaits this coroutine, so it ends the run itself
+            self.fail(e)
+
+    def _date_logs(self) -> None:
         """Date the lines of the logs that local processes write. Containers date their own."""
-        runners = [member.runner for member in self._members.values() if member.runner.writes_log]
-        await watch_sizes({runner.folder: runner.log_sizes for runner in runners})
+        for member in self._members.values():
+            runner = member.runner
+            if runner.writes_log and note_size(runner.folder, runner.log_sizes):
+                member.channel.logged()
 
     def write_log_times(self) -> None:
         for name, member in self._members.items():
@@ -285,11 +295,6 @@ class LiveCluster(LiveRuntime):
             **({"means": self.means} if self.means else {}),
             "incarnations": {name: member.incarnation for name, member in self._members.items()},
         }
-
-    async def _follow(self) -> None:
-        while True:
-            self._follower.poll()
-            await asyncio.sleep(POLL_S)
 
     async def _spawn(self, member: Member) -> None:
         """Start a new process for the node. Raises StartError if that fails."""

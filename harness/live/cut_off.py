@@ -10,7 +10,7 @@ from contextvars import ContextVar
 
 from harness.errors import HarnessError
 
-POLL_S = 0.1
+POLL_S = 0.5
 
 _conditions: ContextVar[tuple[Callable[[], bool], ...]] = ContextVar("cut_off", default=())
 
@@ -44,6 +44,6 @@ async def watch() -> None:
 def sleep(seconds: float) -> None:
     """Wait before a run. Raises CutOffError."""
     until = time.monotonic() + seconds
-    while time.monotonic() < until:
+    while (left_s := until - time.monotonic()) > 0:
         _check()
-        time.sleep(POLL_S)
+        time.sleep(min(POLL_S, left_s))

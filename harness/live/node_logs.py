@@ -2,30 +2,31 @@
 
 from __future__ import annotations
 
-import asyncio
+import os
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 from harness.storage.logs import LOG_FILE
 
-POLL_S, SIZE_POLL_S = 0.25, 0.02
+POLL_S = 0.25
 
 Sizes = list[tuple[int, int]]
 """pairs of a monotonic time in ns, and the size that a log had reached by then"""
 
 
-async def watch_sizes(folders: Mapping[Path, Sizes]) -> None:
-    """Note when the logs in these folders grow. That dates lines of any format, whatever the node's clock says."""
-    while folders:
-        for folder, sizes in folders.items():
-            with suppress(OSError):
-                size = (folder / LOG_FILE).stat().st_size
-                if size > (sizes[-1][1] if sizes else 0):
-                    sizes.append((time.monotonic_ns(), size))
-        await asyncio.sleep(SIZE_POLL_S)
+def note_size(folder: Path, sizes: Sizes) -> bool:
+    """Note the size of a node's log, and return whether it has grown. That dates lines of any format."""
+    try:
+        size = os.stat(f"{folder}/{LOG_FILE}").st_size  # noqa: PTH116 (faster)
+    except OSError:
+        return False
+    has_grown = size > (sizes[-1][1] if sizes else 0)
+    if has_grown:
+        sizes.append((time.monotonic_ns(), size))
+    return has_grown
 
 
 def log_lines(

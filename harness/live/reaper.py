@@ -18,42 +18,60 @@ import signal
 import subprocess
 import sys
 from contextlib import suppress
-from pathlib import Path
 
+STATE, PARENT, GROUP, START_TIME = 0, 1, 2, 19
+"""fields of /proc/PID/stat, counted from 0 after the name"""
 ROUNDS = 10
 """how many times to look for processes to kill: a process may start others while it is killed"""
 
 
-def _stat(pid: int, field: int) -> str:
-    """Return a field of /proc/PID/stat, counted from 0 after the name; empty if there is no such process."""
+def read_proc(pid: int | str, name: str) -> bytes:
+    """Return a file of /proc/PID. Raises OSError. Scans call this for every process, so it avoids pathlib."""
+    with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123
+        return file.readall()
+
+
+def stat_of(pid: int) -> list[str]:
+    """Return the fields of /proc/PID/stat after the name; none if there is no such process."""
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[field]
+        return read_proc(pid, "stat").rpartition(b")")[2].decode().split()
     except OSError:
-        return ""
+        return []
+
+
+def _stat(pid: int, field: int) -> str:
+    fields = stat_of(pid)
+    return fields[field] if fields else ""
 
 
 def start_time(pid: int) -> str:
     """Return when the process began, in clock ticks since boot; empty if there is no such process."""
-    return _stat(pid, 19)
+    return _stat(pid, START_TIME)
 
 
 def state(pid: int) -> str:
     """Return the process's state letter (proc(5)): T is stopped, Z a zombie; empty if there is no such process."""
-    return _stat(pid, 0)
+    return _stat(pid, STATE)
 
 
 def parent_of(pid: int) -> int:
     """Return the process's parent; 0 if there is no such process."""
-    return int(_stat(pid, 1) or 0)
-
-
-def group_of(pid: int) -> int:
-    """Return the process's group; 0 if there is no such process."""
-    return int(_stat(pid, 2) or 0)
+    return int(_stat(pid, PARENT) or 0)
 
 
 def all_processes() -> list[int]:
-    return [int(path.name) for path in Path("/proc").glob("[0-9]*")]
+    """Return the pid of every process; none on a system without /proc."""
+    try:
+        return [int(name) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208
+    except OSError:
+        return []
+
+
+def started_since(leader: int) -> dict[int, list[str]]:
+    """Return ``stat_of`` each process that is no older than ``leader``, which includes all that it can have begun."""
+    began = int(start_time(leader) or 0)
+    stats = ((pid, stat_of(pid)) for pid in all_processes())
+    return {pid: fields for pid, fields in stats if fields and int(fields[START_TIME]) >= began}
 
 
 def kill_group(leader: int) -> None:
@@ -83,15 +101,10 @@ def end_strays(mark: str, network: str = "") -> set[int]:
 def is_stray(pid: int, mark: str, network: str) -> bool:
     """Return whether ``end_strays`` would kill this process."""
     try:
-        if state(pid) in ("", "Z", "X"):
+        is_marked = mark.encode() in read_proc(pid, "environ").split(b"\0")
+        if not (is_marked or (network and os.readlink(f"/proc/{pid}/ns/net") == network)):  # noqa: PTH115
             return False
-        if mark.encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
-            return True
-        return (
-            bool(network)
-            and str(Path(f"/proc/{pid}/ns/net").readlink()) == network
-            and not _is_descendant(pid)
-        )
+        return state(pid) not in ("", "Z", "X") and (is_marked or not _is_descendant(pid))
     except OSError:  # the process has just exited or belongs to another user
         return False
 

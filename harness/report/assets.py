@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -46,9 +47,13 @@ def render(template: str, scripts: tuple[str, ...], sheets: tuple[str, ...] = ()
 @cache
 def _environment() -> Environment:
     # Imported lazily: printing a summary to the terminal does not need Jinja.
-    from jinja2 import Environment, PackageLoader, StrictUndefined  # noqa: PLC0415
+    from jinja2 import Environment, FileSystemBytecodeCache, PackageLoader, StrictUndefined  # noqa: PLC0415
 
+    compiled = None  # compiling the templates takes longer than writing a report
+    with suppress(OSError, RuntimeError):  # there is no private temporary directory
+        compiled = FileSystemBytecodeCache(pattern="splitbrain-%s")
     return Environment(
+        bytecode_cache=compiled,
         loader=PackageLoader("harness.report", "templates"),
         autoescape=True,
         undefined=StrictUndefined,

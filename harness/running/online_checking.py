@@ -64,6 +64,7 @@ class BackgroundWorker:
         self._ops: deque[Op] = deque()
         self._error: Exception | None = None
         self._over = Event()
+        self._has_work = Event()
         self._thread = Thread(target=self._run, daemon=True, name="splitbrain-judges")
         self._thread.start()
 
@@ -71,17 +72,23 @@ class BackgroundWorker:
         if self._error is not None:
             raise self._error
         self._ops.append(op)
+        if not self._has_work.is_set():
+            self._has_work.set()
 
     def close(self) -> None:
         """Stop the thread after the current op, discarding any that are still queued."""
         self._over.set()
+        self._has_work.set()
         self._thread.join()
 
     def _run(self) -> None:
         try:
-            while not self._over.wait(BATCH_S):
+            while self._has_work.wait() and not self._over.wait(BATCH_S):
+                self._has_work.clear()
                 while self._ops and not self._over.is_set():
                     self._work(self._ops.popleft())
+                if self._over.is_set():
+                    return
         except Exception as e:  # noqa: BLE001 (it is raised where the ops come from)
             self._error = e
 

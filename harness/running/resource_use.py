@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import time
 from contextlib import suppress
@@ -21,7 +22,8 @@ STARVED = 0.25
 """a run was starved in a second if one of its processes spent this share of it waiting for a CPU"""
 STARVED_MIN_S, STARVED_MIN_SHARE = 3.0, 0.25
 """for how long, and for which share of its time, a run must have been starved for its summary to say so"""
-PROC = Path("/proc")
+PARENT, CPU_TICKS = 1, slice(11, 13)
+"""fields of /proc/PID/stat, counted from 0 after the name"""
 CGROUP = Path("/sys/fs/cgroup")
 
 
@@ -80,7 +82,7 @@ class Meter:
 
     def __enter__(self) -> Self:
         self._last = self._readings()
-        self._began, self._reaped_s = time.monotonic(), _reaped_cpu_s()
+        self._began, self._reaped_s = time.monotonic(), reaped_cpu_s()
         self._scheduled = _scheduled_s("thread-self")
         self._idle_s = idle_s()
         self._thread.start()
@@ -92,7 +94,7 @@ class Meter:
         self._over.set()
         self._thread.join()
         # Samples miss short-lived processes, and the kernel's account misses those that others wait for.
-        cpu_s = max(self._cpu_s, _reaped_cpu_s() - self._reaped_s)
+        cpu_s = max(self._cpu_s, reaped_cpu_s() - self._reaped_s)
         elapsed_s, memory_mb = time.monotonic() - self._began, self._peak_bytes >> 20
         ran_s, waited_s = map(sub, _scheduled_s("thread-self"), self._scheduled)
         starved, contention = round(min(1.0, self._starved), 3), round(waited_s / max(ran_s, 0.001), 3)
@@ -132,27 +134,30 @@ class Meter:
         pids = psutil.pids() if is_linux() else []
         found = {}
         for pid in pids:
-            with suppress(psutil.Error, OSError, ValueError):  # the process has just exited
+            try:
                 if self._belongs(pid):
                     found[pid] = _read(pid)
+            except (OSError, ValueError, IndexError):  # the process has just exited
+                continue
         self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
         return found
 
     def _belongs(self, pid: int) -> bool:
         if pid not in self._is_ours:
-            parent = psutil.Process(pid).ppid()
+            parent = int(_stat(pid)[PARENT])
             self._is_ours[pid] = (parent > 1 and self._belongs(parent)) or self._is_marked(pid)
         return self._is_ours[pid]
 
     def _is_marked(self, pid: int) -> bool:
-        def has(whose: object, name: str) -> bool:
+        def has(whose: int | str, name: str) -> bool:
             with suppress(OSError):
-                return self._mark in (PROC / str(whose) / name).read_bytes()
+                return self._mark in _proc(whose, name)
             return False
 
+        if has(pid, "cmdline") or has(pid, "environ"):
+            return True
         # A mount that this process sees too is the machine's, not a container's.
-        mounts = has(pid, "mountinfo") and not has("self", "mountinfo")
-        return mounts or has(pid, "cmdline") or has(pid, "environ")
+        return not _shares_mounts(pid) and has(pid, "mountinfo") and not has("self", "mountinfo")
 
 
 def mark_of(folder: Path) -> str:
@@ -160,19 +165,33 @@ def mark_of(folder: Path) -> str:
     return "/".join(folder.absolute().parts[1:][-3:])
 
 
+def _proc(task: int | str, name: str) -> bytes:
+    """Return a file of /proc. psutil and pathlib take several times as long, for every process in every second."""
+    with open(f"/proc/{task}/{name}", "rb", buffering=0) as file:  # noqa: PTH123
+        return file.readall()
+
+
+def _stat(pid: int) -> list[bytes]:
+    return _proc(pid, "stat").rpartition(b")")[2].split()
+
+
+def _shares_mounts(pid: int) -> bool:
+    with suppress(OSError):
+        return os.readlink(f"/proc/{pid}/ns/mnt") == os.readlink("/proc/self/ns/mnt")  # noqa: PTH115
+    return False
+
+
 def _read(pid: int) -> _Reading:
-    process = psutil.Process(pid)
-    times = process.cpu_times()
-    memory = process.memory_info()
+    cpu_s = sum(map(int, _stat(pid)[CPU_TICKS])) / os.sysconf("SC_CLK_TCK")
+    resident, shared = (int(pages) * mmap.PAGESIZE for pages in _proc(pid, "statm").split()[1:3])
     _, waited_s = _scheduled_s(pid)
-    return _Reading(times.user + times.system, waited_s, memory.rss - memory.shared, memory.shared)
+    return _Reading(cpu_s, waited_s, resident - shared, shared)
 
 
 def _scheduled_s(task: int | str) -> tuple[float, float]:
     """Return how long a thread has run, and how long it has waited for a CPU. Not every kernel counts that."""
-    # psutil does not report the time spent waiting.
     with suppress(FileNotFoundError):
-        ran_ns, waited_ns, _ = map(int, (PROC / f"{task}/schedstat").read_bytes().split())
+        ran_ns, waited_ns, _ = map(int, _proc(task, "schedstat").split())
         return ran_ns / 1e9, waited_ns / 1e9
     return 0.0, 0.0
 
@@ -188,7 +207,7 @@ def idle_s() -> float:
     return 0.0
 
 
-def _reaped_cpu_s() -> float:
+def reaped_cpu_s() -> float:
     """Return the CPU time of this process and of the children for which it has waited."""
     return sum(os.times()[:4])
 

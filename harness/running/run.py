@@ -49,7 +49,7 @@ from harness.running.outages import outages_s
 from harness.running.quoted_logs import with_safe_examples
 from harness.running.rejected_cas import with_rejected_cas
 from harness.running.request_needs import RequestNeeds
-from harness.running.resource_use import Meter, mark_of
+from harness.running.resource_use import Meter, Use, mark_of
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
@@ -92,6 +92,8 @@ class Outcome(msgspec.Struct):
     results: list[Result]
     summary: dict[str, Any]
     folder: Path
+    use: Use | None = None
+    """what the phases of a run on a real cluster used"""
 
 
 def execute(
@@ -123,7 +125,7 @@ def execute(
         "check_s": round(time.perf_counter() - ran, 3),
         "elapsed_s": round(time.perf_counter() - started, 3),
     }
-    outcome = Outcome(merge(results), results, summary, folder)
+    outcome = Outcome(merge(results), results, summary, folder, recording.use)
     _write(outcome, planned.spec.seed)
     if report:
         from harness.report import run_report  # noqa: PLC0415  campaigns of many runs do not need it
@@ -249,6 +251,10 @@ class Recording:
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]
         return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results
+
+    @property
+    def use(self) -> Use | None:
+        return None if self._meter is None else self._meter.use
 
     @property
     def history(self) -> Sequence[Op]:

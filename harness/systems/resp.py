@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
+from contextlib import suppress
 from typing import Any
 
 from harness.systems.connections import Connections
 from harness.systems.port import UnknownError
 
+CHUNK = 1 << 20
+
 
 class RespError(Exception):
     """An error reply. Its first word is the kind of error."""
+
+
+class _IncompleteError(Exception):
+    """The rest of a reply has yet to arrive."""
 
 
 class Resp:
@@ -39,7 +45,12 @@ class Resp:
         """Send the commands as a pipeline and return their replies. Error replies are returned, not raised."""
         async with self._connections.one() as (reader, writer):
             writer.write(b"".join(map(encode, commands)))
-            return [await _reply(reader) for _ in commands]
+            received = b""
+            while chunk := await reader.read(CHUNK):
+                received += chunk
+                with suppress(_IncompleteError):
+                    return _replies(received, 0, len(commands))[0]
+            raise EOFError("the server closed the connection")
 
     def close(self) -> None:
         self._connections.close()
@@ -61,21 +72,34 @@ def encode(words: tuple[str | int, ...]) -> bytes:
     return b"".join(parts)
 
 
-async def _reply(reader: asyncio.StreamReader) -> Any:
-    """Read one reply. An error is returned, not raised, so that the replies after it are read too."""
-    line = await reader.readuntil(b"\r\n")
-    kind, rest = line[:1], line[1:-2]
-    if kind == b"+":
-        return rest
-    if kind == b"-":
-        return RespError(rest.decode(errors="replace"))
-    if kind == b":":
-        return int(rest)
-    size = int(rest)
-    if size < 0:
-        return None
-    if kind == b"$":
-        return (await reader.readexactly(size + 2))[:-2]
-    if kind == b"*":
-        return [await _reply(reader) for _ in range(size)]
-    raise ValueError(f"invalid Redis reply: {line[:40]!r}")
+def _replies(data: bytes, at: int, count: int) -> tuple[list[Any], int]:
+    """Parse ``count`` replies that begin at ``at``, and return them with the position after them.
+
+    An error is returned, not raised, so that the replies after it are read too.
+    """
+    replies: list[Any] = []
+    for _ in range(count):
+        end = data.find(b"\r\n", at)
+        if end < 0:
+            raise _IncompleteError
+        kind, rest = data[at : at + 1], data[at + 1 : end]
+        at = end + 2
+        if kind == b"+":
+            replies.append(rest)
+        elif kind == b"-":
+            replies.append(RespError(rest.decode(errors="replace")))
+        elif kind == b":":
+            replies.append(int(rest))
+        elif (size := int(rest)) < 0:
+            replies.append(None)
+        elif kind == b"$":
+            replies.append(data[at : at + size])
+            at += size + 2
+        elif kind == b"*":
+            items, at = _replies(data, at, size)
+            replies.append(items)
+        else:
+            raise ValueError(f"invalid Redis reply: {(kind + rest)[:40]!r}")
+    if at > len(data):
+        raise _IncompleteError
+    return replies, at

@@ -63,6 +63,9 @@ class Channel(ABC):
     def last_words(self) -> str:
         """Return the line of the node's log that best tells why it ended."""
 
+    def logged(self) -> None:  # noqa: B027  optional
+        """Note that the node's log has grown."""
+
     def in_progress(self, client: str, msg_id: int) -> bool:
         """Return whether a request can still get a reply although the node has exited."""
         del client, msg_id

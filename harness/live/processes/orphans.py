@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 
-from harness.live.reaper import all_processes, group_of, parent_of, start_time, state
+from harness.live.reaper import GROUP, PARENT, start_time, started_since, state
 
 PR_SET_CHILD_SUBREAPER = 36
 POLL_S = 0.002
@@ -57,9 +57,9 @@ class Orphans:
         """Add the descendants of ``leader``, and the other members of its process group."""
         children: defaultdict[int, list[int]] = defaultdict(list)
         family = {leader}
-        for pid in all_processes():
-            children[parent_of(pid)].append(pid)
-            if group_of(pid) == leader:
+        for pid, stat in started_since(leader).items():
+            children[int(stat[PARENT])].append(pid)
+            if int(stat[GROUP]) == leader:
                 family.add(pid)
         unvisited = list(family)
         while unvisited:

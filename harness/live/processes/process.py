@@ -161,6 +161,8 @@ class ProcessRunner(LocalRunner):
         self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
         self._pidfd = -1
+        self._is_killed = False
+        """whether all processes of the latest start have got SIGKILL"""
         self._orphans = Orphans()
         if not program.is_ours:
             reaper.mark(self._mark)
@@ -215,6 +217,7 @@ class ProcessRunner(LocalRunner):
             raise StartError(f"node {self.name}: cannot run {e.filename or command[0]}: {e.strerror}") from e
         self._reaper.watch(self.pid)
         self._ended = asyncio.Event()
+        self._is_killed = False
         self._pidfd = exit_descriptor(self.pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
         self.up = True
@@ -329,6 +332,7 @@ class ProcessRunner(LocalRunner):
         self._find_family()
         self.note_files()
         self._signal(signal.SIGKILL)
+        self._is_killed = True
         self._orphans.kill()
 
     def _signal(self, number: int) -> None:
@@ -339,7 +343,8 @@ class ProcessRunner(LocalRunner):
         assert self._process is not None
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
-        self._kill_all()  # before ``wait`` reaps the leader, which frees its pid for reuse
+        if not self._is_killed:
+            self._kill_all()  # before ``wait`` reaps the leader, which frees its pid for reuse
         status = self._process.wait()
         self._reaper.forget(self.pid)
         if not self.program.is_ours:

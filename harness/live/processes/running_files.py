@@ -12,13 +12,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.live.reaper import is_stray
+from harness.live.reaper import GROUP, PARENT, is_stray, read_proc, start_time, started_since
 
 SEPARATORS = re.compile(r"""[\s=:,;&|()<>'"]+""")
 """what surrounds a path inside an argument, as in ``--config=FILE``, a class path or a shell command"""
 EXECUTABLE_MAPPING = re.compile(rb"^\S+ ..x. \S+ \S+ \S+ +(/.*)$", re.MULTILINE)
-PARENT, GROUP, START_TIME = 1, 2, 19
-"""fields of /proc/PID/stat, counted from 0 after the name"""
 
 
 def launched_files(command: Sequence[str], directory: Path | None, variables: Mapping[str, str]) -> set[str]:
@@ -36,35 +34,22 @@ def running_files(pid: int) -> set[str]:
     paths = set()
     with suppress(OSError):  # the process has exited, or belongs to another user
         paths.add(str(Path(f"/proc/{pid}/exe").readlink()))
-        paths.update(map(os.fsdecode, EXECUTABLE_MAPPING.findall(_read(pid, "maps"))))
-        words = os.fsdecode(_read(pid, "cmdline")).split("\0")
+        paths.update(map(os.fsdecode, EXECUTABLE_MAPPING.findall(read_proc(pid, "maps"))))
+        words = os.fsdecode(read_proc(pid, "cmdline")).split("\0")
         paths.update(_named(words, str(Path(f"/proc/{pid}/cwd").readlink())))
     return paths
 
 
 def family_of(leader: int, mark: str, network: str) -> set[int]:
     """Return a node's first process, its group, its daemons (see ``end_strays``) and all their descendants."""
-    stats = dict(_stats())
-    if leader not in stats:
+    if not start_time(leader):
         return set()
-    began = int(stats[leader][START_TIME])
-    parents = {pid: int(stat[PARENT]) for pid, stat in stats.items() if int(stat[START_TIME]) >= began}
+    stats = started_since(leader)
+    parents = {pid: int(stat[PARENT]) for pid, stat in stats.items()}
     family = {pid for pid in parents if int(stats[pid][GROUP]) == leader or is_stray(pid, mark, network)}
     while children := {pid for pid, parent in parents.items() if parent in family} - family:
         family |= children
     return family
-
-
-def _stats() -> Iterator[tuple[int, list[bytes]]]:
-    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):  # noqa: PTH208 (faster)
-        with suppress(OSError):
-            if fields := _read(pid, "stat").rpartition(b")")[2].split():
-                yield pid, fields
-
-
-def _read(pid: int, name: str) -> bytes:
-    with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123 (faster)
-        return file.read()
 
 
 def _named(command: Sequence[str], directory: str) -> Iterator[str]:

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import nullcontext
 from pathlib import Path
 from threading import current_thread, main_thread
-from types import SimpleNamespace
 from typing import Any, Self
 
 import msgspec
@@ -81,10 +79,9 @@ class ThreadPool:
 
 def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
     """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
-    meter = SimpleNamespace(use=Use(10.0, 1.0, 1, starved))
     monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
     monkeypatch.setattr("harness.campaigns.side_by_side.GAP_S", (0.0, 0.0))
-    monkeypatch.setattr("harness.campaigns.jobs.Meter", lambda _: nullcontext(meter))
+    monkeypatch.setattr("harness.campaigns.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
     monkeypatch.setattr("harness.campaigns.jobs.write_report", lambda *_: None)
 
 
