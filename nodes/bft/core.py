@@ -440,8 +440,8 @@ class Tendermint(Rules):
         self._out += self.sync.tick(self.height)
         if late := self.pool.late(self.config.batch_max):
             self._send_to_peers(Requests(late))
-        if self.resting:
-            self.pace.forget()
+        if not self._has_work():  # unlike resting, no peer's statuses can prevent this
+            self.pace.idled(RESTING if self.resting else 1)
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 SAMPLES_MIN = 16
+IDLE_TICKS = 10
+"""all samples are dropped after this many idle ticks without a decision"""
 TURNS = 3
 """the samples include this many turns of each proposer, so that one which is down does not pass for a single stall"""
 
@@ -10,10 +12,11 @@ TURNS = 3
 class Pace:
     """The mean time to decide one of the latest full batches. The slowest is left out, as it may be a stall."""
 
-    __slots__ = ("_at_ns", "_samples_max", "_samples_ns", "_was_full")
+    __slots__ = ("_at_ns", "_idle_ticks", "_samples_max", "_samples_ns", "_was_full")
 
     def __init__(self, members: int = 1) -> None:
         self._at_ns = 0
+        self._idle_ticks = 0
         self._samples_max = max(SAMPLES_MIN, TURNS * members)
         self._samples_ns: list[int] = []
         self._was_full = False
@@ -31,11 +34,14 @@ class Pace:
             samples.append(now_ns - self._at_ns)
             del samples[: -self._samples_max]
         self._at_ns, self._was_full = now_ns, full
+        self._idle_ticks = 0
 
-    def forget(self) -> None:
-        """Drop all samples after an idle time, in which the cluster's speed may have changed unobserved."""
-        self._samples_ns.clear()
-        self._was_full = False
+    def idled(self, ticks: int) -> None:
+        """Note ticks without work. After ``IDLE_TICKS``, the cluster's speed may have changed unobserved."""
+        self._idle_ticks += ticks
+        if self._idle_ticks >= IDLE_TICKS:
+            self._samples_ns.clear()
+            self._was_full = False
 
     def batches(self, wait_ns: int) -> int | None:
         """Estimate how many batches (at least 1) can be decided in ``wait_ns``; None without a measurement.

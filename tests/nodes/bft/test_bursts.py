@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from nodes.bft.messages import Status
+from nodes.bft.pace import IDLE_TICKS
 from nodes.bft.rules import MS
 from nodes.bft.sessions import REFUSED
 from nodes.kernel import Now, Receive
@@ -63,6 +65,20 @@ def test_a_long_slowdown_rejects_no_burst_after_a_rest() -> None:
     cluster = Cluster(batch_max=2, wait_ms=3000)
     assert cluster.burst(20, SLOW_MS) == {"write_ok": 20}
     cluster.rest()
+    assert cluster.burst(40, FAST_MS) == {"write_ok": 40}
+
+
+def test_a_peer_that_prevents_resting_does_not_preserve_an_old_pace() -> None:
+    cluster = Cluster(batch_max=2, wait_ms=3000)
+    chain = cluster.chain
+    assert cluster.burst(20, SLOW_MS) == {"write_ok": 20}
+    for _ in range(IDLE_TICKS + 1):
+        for name in ("n0", "n1", "n2"):
+            chain.give(name, Receive("n3", Status(chain.members[name].core.height - 1, 0, -1)))
+        cluster.now_ms += 100
+        chain.pass_time("status")
+        cluster.deliver(FAST_MS)
+        assert not chain.members["n0"].core.resting
     assert cluster.burst(40, FAST_MS) == {"write_ok": 40}
 
 
