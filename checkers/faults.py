@@ -121,6 +121,13 @@ class Fault(msgspec.Struct):
         value = self.start.value.get("since") if isinstance(self.start.value, dict) else None
         return min(value, self.start.time) if type(value) is int else self.start.time
 
+    @property
+    def until(self) -> int:
+        """When healing began, in ns. The ``stop`` op can be later: it is recorded when the last target has healed."""
+        assert self.stop is not None
+        value = self.stop.value.get("until") if isinstance(self.stop.value, dict) else None
+        return min(value, self.stop.time) if type(value) is int else self.stop.time
+
     def severed(self, node: str) -> frozenset[str]:
         """Return the nodes that this partition cut off from ``node``, in at least one direction."""
         one, two = self.sides or (frozenset(), frozenset())

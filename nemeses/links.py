@@ -97,7 +97,7 @@ class Distant(Links):
 
 
 def frames(port: NetworkPort, links: Links, what: str) -> dict[str, int]:
-    """Return the ``refused`` or ``altered`` messages per link (``n0>n1``); in large clusters, per pair of groups."""
+    """Return a field of ``LinkCount`` per link (``n0>n1``); in large clusters, per pair of groups."""
     counts = port.links()
     if len(port.nodes) <= EACH_MAX:
         return {f"{src}>{dst}": getattr(counts.get((src, dst), NONE), what) for src, dst in links}

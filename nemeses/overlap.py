@@ -32,6 +32,8 @@ class Claims:
 
     def __init__(self, is_up: Callable[[str], bool]) -> None:
         self.is_up = is_up
+        self.starting: set[str] = set()
+        """the nodes that a fault is starting"""
         self._claims: defaultdict[tuple[str, str], dict[FaultView, Any]] = defaultdict(dict)
 
     def of(self, aspect: str, node: str) -> dict[FaultView, Any]:
@@ -96,8 +98,15 @@ class FaultView:
         pauses.pop(self, None)
         if holders:
             return
-        ended_pauses = [] if self._claims.is_up(node) else list(pauses)
-        await self._port.start(node)
+        if self._claims.is_up(node) or node in self._claims.starting:
+            await self._port.start(node)
+            return
+        ended_pauses = list(pauses)
+        self._claims.starting.add(node)
+        try:
+            await self._port.start(node)
+        finally:
+            self._claims.starting.remove(node)
         for fault in ended_pauses:
             if fault in pauses:  # it may have ended during the start
                 await fault.pause_again(node)

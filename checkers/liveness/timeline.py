@@ -52,7 +52,7 @@ class Timeline:
     def longest(self, end: int) -> int:
         """Return the longest time before ``end`` throughout which some fault was active."""
         faults = (*self._healed, *self.permanent)
-        spans = joined((f.since, end if f.stop is None else min(end, f.stop.time)) for f in faults)
+        spans = joined((f.since, end if f.stop is None else min(end, f.until)) for f in faults)
         return max([0, *(until - begin for begin, until in spans)])
 
     def last_heal(self, time: int) -> int:

@@ -15,6 +15,7 @@ from harness.planning.environment import Cluster
 from harness.planning.random_streams import Stream, Streams
 from harness.running.failed_requests import failed_during
 from harness.running.online_checking import Watch
+from harness.running.out_of_reach import was_out_of_reach
 from harness.running.point_crashes import Applied, PointCrashes
 from harness.running.point_holds import PointHolds
 from harness.running.point_sweep import Sweep, Sweeping
@@ -294,7 +295,7 @@ class NemesisDriver:
         family = self._families[fault.family]
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
         view = FaultView(self._port, self._claims)
-        is_late = not self.has_clients
+        requests = self._recorder.requests
         async with applied(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
             if fault.permanent:
@@ -313,16 +314,22 @@ class NemesisDriver:
             begun = self._runtime.now()
             start = self._note(fault, value | ({"since": since} if since < begun else {}))
             await self._watch.sleep_until(self._runtime, stop_ns(begun))
+            until = self._runtime.now()
         await view.close()
+        # A triggered fault holds on in its exit.
+        healing_ns = until if fault.trigger is None else self._runtime.now()
         evidence = effect.evidence
         if family.needs == REACHABLE:
             evidence = self._with_failures(evidence, start)
-        if is_late:
+        if was_out_of_reach(self._recorder.faults, start, healing_ns):
+            evidence = {**evidence, "bit": False}
+        if not self.has_clients and self._recorder.requests == requests:
             evidence = not_felt(evidence, TOO_LATE)
         elif not family.evidence:
             evidence = {**evidence, "observable": False}
         phase = KEPT if fault.permanent else "stop"
-        self._note(fault, {"fault": number, "phase": phase, "targets": targets, "evidence": evidence})
+        value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
+        self._note(fault, value | ({"until": healing_ns} if healing_ns < self._runtime.now() else {}))
 
     def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
         """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""

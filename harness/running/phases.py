@@ -179,7 +179,7 @@ class _Run:
         main = self._ending.limited(main if self._calls is None else self._calls.continued(main))
         rest = cast("Until", await self._interpreter.run(Until(self._guard.over, main)))
         # Written operations choose their own times, and a stack without drivers has no clients to wait for.
-        if not self._planned.spec.operations and len(self._ledger.ops) > len(self._ledger.faults):
+        if not self._planned.spec.operations and self._ledger.requests:
             self._driver.has_clients = False
         await cluster.receive(healed, None)
         return rest.gen

@@ -159,6 +159,7 @@ class SimCluster:
         self._traps = Traps(self.world, self)
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
         self._prompts = Prompts(self.world, system, served or self.nodes, self._request, CONFIG.of(spec))
+        self._prompts.is_up = self.up
         recovery_us = max(1_000, round((spec.recovery_s or INTERVAL_S) * 1e6))
         # Another version's invariant may be one that a change relaxes on purpose.
         stops_early = spec.checks_from is None

@@ -48,6 +48,7 @@ class Prompts:
         self._config = config
         self._burst_clients = 0
         self.prompt: Callable[..., bool] = lambda *_: False
+        self.is_up: Callable[[str], bool] = lambda _: True
         self.armed: list[Armed] = []
         self.retry_within_ns = 0
         """if set, it bounds a retry's delay in place of the fault's end, which a branch of a run may move"""
@@ -89,8 +90,13 @@ class Prompts:
             if system.sign is not None:
                 body = system.sign(self._config, client, 1, body)
             for node in targets if system.answers(len(self._nodes)) > 1 else [targets[number % len(targets)]]:
-                world.at(world.time, self._deliver, node, (client, 1, body))
-        armed.strikes += [Strike(world.time, node, "a burst of requests") for node in targets]
+                world.at(world.time, self._deliver_burst, armed, (node, (client, 1, body)))
+
+    def _deliver_burst(self, armed: Armed, what: tuple[str, Asked]) -> None:
+        node, asked = what
+        if self.is_up(node) and all(strike.node != node for strike in armed.strikes):
+            armed.strikes.append(Strike(self._world.time, node, "a burst of requests"))
+        self._deliver(node, asked)
 
     def replied(self, msg_id: int, body: dict[str, Any]) -> None:
         """Note the reply to a request of ``OPERATOR``."""

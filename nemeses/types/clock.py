@@ -70,22 +70,21 @@ async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator
         {"shape": fault.shape, **chosen.detail, "offset_ns": offset_ns, "rate_ppm": rate_ppm},
     )
     since = port.now()
-    # a dead process has no clock to set
-    set_on = [node for node in chosen.nodes if before[node].up]
     try:
-        await each(port, set_on, lambda node: port.set_clock(node, offset_ns, rate_ppm))
+        await each(port, chosen.nodes, lambda node: port.set_clock(node, offset_ns, rate_ppm))
         yield effect
         await linger(fault, port, since)
         after = await port.observe()
         nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
-        shifted = [n for n in chosen.nodes if _moved(nodes[n], offset_ns=offset_ns, rate_ppm=rate_ppm)]
+        running = [n for n in chosen.nodes if before[n].up or after[n].incarnation > before[n].incarnation]
+        shifted = [n for n in running if _moved(nodes[n], offset_ns=offset_ns, rate_ppm=rate_ppm)]
         effect.evidence = {"nodes": nodes, "bit": any(nodes[n].get("read", True) for n in shifted)}
         if shifted and not effect.evidence["bit"]:
             effect.evidence["idle"] = UNREAD.format(listing(shifted))
         if not all(after[n].is_clock_observable for n in chosen.nodes):
             effect.evidence["observable"] = False
     finally:
-        await each(port, set_on, lambda node: port.set_clock(node, 0, 0))
+        await each(port, chosen.nodes, lambda node: port.set_clock(node, 0, 0))
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:

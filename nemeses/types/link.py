@@ -24,7 +24,7 @@ from nemeses.family import (
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, Touching, counted, frames, idle, messages, named, on_one_link
 from nemeses.phrases import Phrase, duration, listing, mapping
-from nemeses.port import LinkRule, TrafficPort
+from nemeses.port import EACH_MAX, LinkRule, NodeState, TrafficPort
 from nemeses.targets import resolve
 
 IDLE = "no message on these links was affected; more clients or a higher rate would produce more messages"
@@ -59,7 +59,7 @@ async def applied(fault: Fault, port: TrafficPort, stream: Draws) -> AsyncIterat
     links = named(side.nodes, fault.parameters) if between else Touching(port.nodes, side.nodes)
     rule = msgspec.convert(fault.parameters, LinkRule)
     effect = Effect(list(side.nodes), {"shape": fault.shape, **side.detail, **fault.parameters})
-    before = frames(port, links, "altered")
+    before, delivered = frames(port, links, "altered"), frames(port, links, "delivered")
     since = port.now()
     handle = await port.shape(links, rule)
     try:
@@ -68,10 +68,31 @@ async def applied(fault: Fault, port: TrafficPort, stream: Draws) -> AsyncIterat
         await port.refresh()
         after = frames(port, links, "altered")
         altered = {name: after[name] - before[name] for name in after}
-        effective = any(n > 0 for n in altered.values())
+        used = [name for name, n in altered.items() if n > 0]
+        effective = bool(used)
+        # Messages count as altered when they are sent, even if the receiver is cut off or down.
+        if effective and any(delivered.values()) and not _withholds(rule, port.now() - since):
+            later = frames(port, links, "delivered")
+            effective = any(later[name] > delivered[name] for name in used)
+        effective = effective and await _has_running_receiver(port, used, side.states)
         effect.evidence = {"altered": altered, "bit": effective, **({} if effective else idle(port, IDLE))}
     finally:
         await port.release(handle)
+
+
+async def _has_running_receiver(port: TrafficPort, used: list[str], before: Mapping[str, NodeState]) -> bool:
+    """Return whether one of these links leads to a node that has sent on another, or has been up all along."""
+    senders, receivers = zip(*(name.split(">") for name in used), strict=True)
+    if len(port.nodes) > EACH_MAX or not set(senders).isdisjoint(receivers):
+        return True
+    after = await port.observe()
+    return any(after[n].up and after[n].incarnation == before[n].incarnation for n in receivers)
+
+
+def _withholds(rule: LinkRule, length_ns: int) -> bool:
+    """Return whether a rule may keep every message from arriving within a fault of this length."""
+    delay_us = rule.delay_us + rule.jitter_us + rule.reorder_us_max
+    return bool(rule.loss_ppm or rule.corrupt_ppm or rule.rate_bytes_s) or 2_000 * delay_us > length_ns
 
 
 # Report wording for each LinkRule field: (field name, template for its value, short label, unit). The unit is in

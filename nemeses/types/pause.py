@@ -25,7 +25,7 @@ async def applied(fault: Fault, port: ProcessPort, stream: Draws) -> AsyncIterat
     before, leader = chosen.states, port.leader()
     effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail})
     since = port.now()
-    held = [node for node in chosen.nodes if before[node].up]
+    held = list(chosen.nodes)  # a node that is down is paused when it restarts (nemeses/overlap.py)
     try:
         await each(port, held, port.pause)
         # Observe the nodes right away as well, because another fault may kill them before the pause ends.

@@ -63,7 +63,7 @@ async def applied(fault: Fault, port: UpgradePort, stream: Draws) -> AsyncIterat
     effect = Effect(list(chosen.nodes), detail)
     try:
         await each(port, chosen.nodes, lambda node: port.install(node, version))
-        await each(port, [node for node in chosen.nodes if before[node].up], port.kill)
+        await each(port, chosen.nodes, port.kill)
         yield effect
         await linger(fault, port, since)
         down = await port.observe()

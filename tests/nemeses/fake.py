@@ -66,6 +66,7 @@ class FakePort:
                 count.refused += 1
             elif any(link in links for links, _ in self.rules.values()):
                 count.altered += 1
+                count.delivered += 1
             else:
                 count.delivered += 1
             self.states[link[1]].stalled += self.states[link[1]].paused

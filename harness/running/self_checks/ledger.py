@@ -34,6 +34,8 @@ class Ledger:
         self.ops: list[Op] = []
         self.faults: list[Op] = []
         """ops of the nemesis"""
+        self.requests = 0
+        """how many operations the clients have invoked"""
         self.last_fault_ns = 0
         self.since_last_fault: list[Op] = []
         """the ops of clients since a fault last began or ended"""
@@ -46,6 +48,7 @@ class Ledger:
         self._sums.append(crc32(encode(op)))
         if op.process != NEMESIS:
             self.since_last_fault.append(op)
+            self.requests += op.type == "invoke"
         self._sink.record(op)
         self.ops.append(op)
         return op

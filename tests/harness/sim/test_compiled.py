@@ -31,8 +31,8 @@ RUNS = {
         system="gossip", workload="or-set", nodes=3, seed=6, nemesis=FAULTS, time_limit=3.0, rate=30.0
     ),
 }
-RECORDED = {"raft": "6ef0b0e9eb4a0ec1", "gossip": "baa1b4ef4b4aa7b8"}
-"""the ``digests`` of the simulator before it was compiled. Renew them only if runs are meant to change"""
+RECORDED = {"raft": "d1cda1bd7f5421c8", "gossip": "4f04eb794bc9372c"}
+"""the ``digests`` of the uncompiled simulator. Renew them only if runs are meant to change"""
 
 
 def digests(folder):

@@ -10,7 +10,7 @@ from checkers.faults import FINAL, phase_position
 from tests.harness.witness import senses
 from tests.harness.witness.log import SECOND, Period
 from tests.harness.witness.rules import LINKS, NODES, Place, Record, Run
-from tests.harness.witness.senses import ACTIVITY, DELAY, DISK, OFFSET, Sense
+from tests.harness.witness.senses import ACTIVITY, DELAY, DISK, OFFSET, PACE, REACH, Sense
 
 SETTLE_SHARE = 0.15
 """the share of the slack after which a change must have reached the node"""
@@ -62,12 +62,23 @@ def _claim(record: Record, records: Sequence[Record], run: Run) -> Iterator[Disa
     was_felt = record.rule.felt(record, run)
     is_alone = not any(other is not record and other.whole.touches(record.whole) for other in records)
     where = f"{record.fault.describe()}, {record.whole}"
-    if record.is_claimed and not was_felt:
+    if record.is_claimed and not was_felt and not _is_imperceptible(record, records, run):
         yield Disagreement("not-felt", record.rule.family, where)
     if record.fault.took_effect and not had_clients:
         yield Disagreement("no-clients", record.rule.family, where)
     if record.is_observable and not record.is_claimed and was_felt and had_clients and is_alone:
         yield Disagreement("denied", record.rule.family, where)
+
+
+def _is_imperceptible(record: Record, records: Sequence[Record], run: Run) -> bool:
+    """Return whether a node crashed before it could measure its pace, or was cut off while it altered messages."""
+    if PACE in record.rule.gives:
+        return bool(record.restarts(run))
+    cuts = [other for other in records if other.rule.gives.get(REACH) == "cut" and other is not record]
+    return record.rule.family == "byzantine" and all(
+        any(link in cut.places(REACH) and cut.whole.touches(record.whole) for cut in cuts)
+        for link in record.places(REACH)
+    )
 
 
 def _silence(record: Record, run: Run) -> Iterator[Disagreement]:
@@ -187,6 +198,8 @@ def _is_excused(
         return seen == "running" or any("crash" in record.rule.may for record in active)
     if sense is DISK and seen == "healthy":  # only one sync in a second fails
         return period.length < 1 + run.slack and any(r.rule.gives.get(DISK) == "EIO" for r in active)
+    if seen == "one":  # a copy may be delayed twice as long as its original
+        return period.length < 2 * _expected(DELAY, place, active)
     if seen == "cut":  # the first pings are still under way
         return period.length < _expected(DELAY, place, active) + run.slack
     return False

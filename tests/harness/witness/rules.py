@@ -69,7 +69,8 @@ class Record(NamedTuple):
 
     def in_force(self, slack: float) -> Period:
         """Return the recorded interval, without the time that healing may take."""
-        return Period(self.scheduled.begin, max(self.scheduled.end, self.whole.end - slack))
+        end = min(self.fault.until / SECOND, self.whole.end - slack)
+        return Period(self.scheduled.begin, max(self.scheduled.end, end))
 
     @property
     def is_observable(self) -> bool:
@@ -145,6 +146,26 @@ def got_other_requests(record: Record, run: Run) -> bool:
 def answered_in_vain(record: Record, run: Run) -> bool:
     answered = {op.value for op in run.history if op.type == "ok"}
     return any(request["echo"] and request["echo"] not in answered for request in _requests(record, run))
+
+
+def heard_altered(record: Record, run: Run) -> bool:
+    period = Period(record.whole.begin, record.whole.end + run.slack + senses.DELAY_S)
+    return any(
+        ping["peer"] == sender and ping["token"] not in run.logs[sender].sent
+        for sender, receiver in record.places(CONTENT)
+        for ping in run.logs[receiver].during(period, "heard")
+    )
+
+
+def heard_late(record: Record, run: Run) -> bool:
+    """One late ping suffices, as from a node that restarts just before the fault ends."""
+    return any(
+        ping["time"] - sent >= senses.DELAY_S * 0.9
+        for sender, receiver in record.places(DELAY)
+        for ping in run.logs[receiver].events
+        if ping.get("peer") == sender and (sent := run.logs[sender].sent.get(ping["token"])) is not None
+        if record.whole.begin <= sent <= record.whole.end
+    )
 
 
 def missed_a_ping(record: Record, run: Run) -> bool:
@@ -244,7 +265,7 @@ RULES = {
     "partition": Rule("partition:explicit", {}, CUT, missed_a_ping, on_link=across),
     "one-way": Rule("partition:one-way", {"direction": "out"}, CUT, missed_a_ping, on_link=outwards),
     "loss": Rule("link:loss", {"loss_ppm": ALWAYS}, CUT, missed_a_ping),
-    "delay": Rule("link:delay", {"delay_us": DELAY_US, "jitter_us": 0}, {DELAY: senses.DELAY_S}),
+    "delay": Rule("link:delay", {"delay_us": DELAY_US, "jitter_us": 0}, {DELAY: senses.DELAY_S}, heard_late),
     "duplication": Rule("link:duplication", {"duplicate_ppm": ALWAYS}, {COPIES: "several"}),
     "kill": _down("kill:explicit"),
     "restart": _down("restart:explicit"),
@@ -266,7 +287,7 @@ RULES = {
     "slow-cpu": Rule("resource:slow-cpu", {"percent": 10}, {PACE: "throttled"}),
     "memory": Rule("resource:memory", {"headroom_kb": 0}, {}, restarted, CRASH),
     "withhold": _byzantine("byzantine:withhold", CUT, missed_a_ping, to_victims),
-    "corrupt": _byzantine("byzantine:corrupt", {CONTENT: "altered"}, sensed, from_targets),
+    "corrupt": _byzantine("byzantine:corrupt", {CONTENT: "altered"}, heard_altered, from_targets),
     "drop": Rule("step:drop", {"message": "ping", "nth": 3}, {}, missed_a_ping, on_link=from_targets),
     "burst": Rule("request:burst", {"clients": 3, "keys": 0}, {}, got_other_requests),
     "maintenance": Rule(

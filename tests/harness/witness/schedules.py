@@ -58,6 +58,12 @@ OVERLAPS = (
     "slow-disk n0 0.5-4; full n0 1.5-2",
     "slow-cpu n0 0.5-4; slow-cpu n0 1-1.5",
     "withhold n0 0.5-4; corrupt n0 1.5-2.5",
+    "kill n0 1-2; ahead n0 1.5-4",
+    "kill n0 1-3; upgrade n0 2-4",
+    "pause n0 1-3; ahead n0 1.5-2",
+    "kill n0 1-3; burst n0 2-2.5",
+    "kill n0 1-4; delay n0 2-3",
+    "corrupt n0 1-2; withhold n0 1-2",
     "partition n0 6-7",
 )
 """schedules that every sample begins with"""

@@ -17,13 +17,6 @@ from tests.harness.witness.sample import confirmed, fixed
 from tests.harness.witness.setups import NO_UPGRADE, SETUPS, witnessed
 
 SIMULATOR = SETUPS["protocol/sim/direct"]
-NIGHTLY_ONLY = ("kill n0 0.5-1.5; pause n0,n1 1-4",)
-"""A pause misses a node that is down when it begins."""
-COMBINED = (
-    ("kill", "restart", "power-loss", "partition", "one-way", "loss", "slow-disk", "full", "read-only"),
-    ("ahead", "behind", "fast", "partition", "slow-cpu"),
-)
-"""groups of rules that agree in any overlap; the nightly step combines all rules"""
 
 
 def test_each_fault_type_has_a_rule_or_a_reason() -> None:
@@ -41,16 +34,15 @@ def test_each_fault_type_of_an_environment_is_witnessed_there_or_has_a_reason(na
     assert supported - witnessed_here <= explained
 
 
-@pytest.mark.parametrize("schedule", [text for text in fixed(SIMULATOR) if text not in NIGHTLY_ONLY])
+@pytest.mark.parametrize("schedule", fixed(SIMULATOR))
 def test_a_simulated_schedule_agrees(schedule: str, tmp_path: Path) -> None:
     assert confirmed(SIMULATOR, schedule, tmp_path) == []
 
 
-@pytest.mark.parametrize("rules", COMBINED, ids=lambda rules: rules[0])
-def test_generated_schedules_agree_in_simulation(rules: tuple[str, ...], tmp_path: Path) -> None:
-    sample = schedules.generated(rules, 5, 1)
+def test_generated_schedules_agree_in_simulation(tmp_path: Path) -> None:
+    sample = schedules.generated(SIMULATOR.rules(), 10, 1)
     found = {schedule: confirmed(SIMULATOR, schedule, tmp_path) for schedule in sample}
-    assert len(sample) == 5
+    assert len(sample) == 10
     assert {schedule: wrong for schedule, wrong in found.items() if wrong} == {}
 
 

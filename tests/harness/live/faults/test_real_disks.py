@@ -10,9 +10,10 @@ import threading
 import pytest
 
 from harness.live.faults import cache_calls, intercept
-from harness.live.faults.lazyfs import PACKAGES, Lossy
+from harness.live.faults.lazyfs import Lossy
 from harness.live.third_party.points import Points
 from nemeses.port import DiskTrouble
+from splitbrain_loader.names import ROOT
 from tests.harness.live.faults import disk_calls
 
 TROUBLES = {"fail": "failed-sync", "fill": "full", "heal": ""}
@@ -60,7 +61,7 @@ async def on_model(top, names, *, has_points=False):
 @pytest.mark.parametrize("kind", DIFFERENCES)
 def test_the_model_agrees_with_a_real_file_system(tmp_path, kind):
     command = ["unshare", "--mount", sys.executable, "-m", f"{__package__}.loop_disk", kind, tmp_path]
-    real = json.loads(subprocess.check_output(command, cwd=PACKAGES))
+    real = json.loads(subprocess.check_output(command, cwd=ROOT))
     model = asyncio.run(on_model(tmp_path, disk_calls.CASES))
     differences = {name: (model[name], real[name]) for name in disk_calls.CASES if model[name] != real[name]}
     assert differences == DELIBERATE | DIFFERENCES[kind]

@@ -1,0 +1,39 @@
+"""Finds the faults that no node could feel because of other faults, although their evidence does not show it.
+
+A clock is shifted even while its node is paused, and a node's lies are counted whichever fault asked for them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.faults import EXECUTION, LIFE, Fault, faults
+from checkers.history import Op
+
+
+def was_out_of_reach(fault_ops: Sequence[Op], start: Op, until: int) -> bool:
+    """Return whether the fault that began with ``start`` could reach none of its targets up to ``until``."""
+    if start.f not in ("clock", "byzantine"):
+        return False
+    others = [other for other in faults(fault_ops) if _hides(other, start)]
+    targets = start.value["targets"]
+    return bool(targets) and all(_is_away(node, others, start.time, until) for node in targets)
+
+
+def _hides(other: Fault, start: Op) -> bool:
+    if other.start is None or other.family == "step":  # a trap holds its nodes only when it strikes
+        return False
+    if start.f == "byzantine":
+        return other.family == start.f and other.start.index > start.index
+    return not {LIFE, EXECUTION}.isdisjoint(other.takes)
+
+
+def _is_away(node: str, others: Sequence[Fault], since: int, until: int) -> bool:
+    """Return whether the node is a target of at least one of these faults at every moment of the period."""
+    for other in sorted((one for one in others if node in one.targets), key=lambda one: one.since):
+        if other.since > since:
+            break
+        if other.stop is None or other.stop.time >= until:
+            return True
+        since = max(since, other.stop.time)
+    return False
