@@ -101,7 +101,7 @@ class FaultView:
         if self._claims.is_up(node) or node in self._claims.starting:
             await self._port.start(node)
             return
-        ended_pauses = list(pauses)
+        ended_pauses = [fault for fault, has_paused in pauses.items() if has_paused]
         self._claims.starting.add(node)
         try:
             await self._port.start(node)
@@ -112,12 +112,15 @@ class FaultView:
                 await fault.pause_again(node)
 
     async def pause(self, node: str) -> None:
-        self._claims.of(PAUSED, node)[self] = True
+        pauses = self._claims.of(PAUSED, node)
+        pauses[self] = False  # a pause that is waiting for a start needs no renewal
         await self._port.pause(node)
+        pauses[self] = True
 
     async def pause_again(self, node: str) -> None:
         """Renew this fault's pause of a node that has restarted."""
-        self._paused_again.append(node)
+        if node not in self._paused_again:
+            self._paused_again.append(node)
         await self._port.pause(node)
 
     async def resume(self, node: str) -> None:

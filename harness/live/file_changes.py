@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import math
 import os
 import struct
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -33,9 +35,20 @@ class FileChanges:
         self._folders = list(folders)
         self._callbacks: list[tuple[bytes, Callable[[], None]]] = []
 
-    def on(self, prefix: str, callback: Callable[[], None]) -> None:
-        """Call ``callback`` after a file whose name begins with ``prefix`` may have changed."""
-        self._callbacks.append((os.fsencode(prefix), callback))
+    def on(self, prefix: str, callback: Callable[[], None], gap_s: float = 0.0) -> None:
+        """Call ``callback`` after a file whose name begins with ``prefix`` may have changed.
+
+        Changes within ``gap_s`` of its last call wait for a later change, or for ``RECHECK_S``.
+        """
+        called = -math.inf
+
+        def call() -> None:
+            nonlocal called
+            if time.monotonic() - called >= gap_s:
+                callback()
+                called = time.monotonic()
+
+        self._callbacks.append((os.fsencode(prefix), call))
 
     async def follow(self) -> None:
         """Call the functions until this coroutine is cancelled."""

@@ -101,10 +101,14 @@ def _is_readable(descriptor: int, timeout_s: float | None) -> bool:
 
 
 class ForkServer:
-    """The server for ``modules``. It starts with its first child, and runs until its last ``with`` block ends."""
+    """The server for ``modules``. It starts with its first child, and runs until its last ``with`` block ends.
 
-    def __init__(self, *modules: str) -> None:
+    It imports from the directories in ``path``; by default, from those of this process.
+    """
+
+    def __init__(self, *modules: str, path: Sequence[str] = ()) -> None:
         self._modules = modules
+        self._path = path
         self._lock = Lock()
         self._users = 0
         self._running: tuple[subprocess.Popen[bytes], socket.socket] | None = None
@@ -145,12 +149,13 @@ class ForkServer:
                 for end in (here, there):
                     end.setblocking(True)  # even if the user has set a default timeout
                 command = [sys.executable, "-P", "-m", "splitbrain_loader", __name__, str(there.fileno())]
+                path = os.pathsep.join(self._path or sys.path)
                 process = subprocess.Popen(
                     [*command, *self._modules],
                     pass_fds=[there.fileno()],
                     stdin=subprocess.DEVNULL,
                     # numpy would start a thread for each core
-                    env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "OPENBLAS_NUM_THREADS": "1"},
+                    env={**os.environ, "PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"},
                 )
             self._running = process, here
         return self._running[1]
@@ -172,31 +177,40 @@ def _serve(server: socket.socket) -> list[str] | None:
     statuses: dict[int, int] = {}
     """pid -> the pipe for its exit status"""
 
-    def reap(*_: object) -> None:
-        with suppress(ChildProcessError):
-            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
-                pipe = statuses.pop(ended[0])
-                _tell(pipe, os.waitstatus_to_exitcode(ended[1]))
-                os.close(pipe)
-
-    signal.signal(signal.SIGCHLD, reap)
-    while received := _receive(server):
+    signals, wakeup = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+    signal.set_wakeup_fd(wakeup, warn_on_full_buffer=False)
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    waiting = select.poll()
+    for descriptor in (server.fileno(), signals):
+        waiting.register(descriptor, select.POLLIN)
+    while True:
+        if signals in dict(waiting.poll()):
+            os.read(signals, 1 << 12)
+            _reap(statuses)
+            continue
+        if (received := _receive(server)) is None:
+            return None
         request, (pipe, *descriptors) = received
-        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGCHLD})
-        if pid := os.fork():
-            statuses[pid] = pipe
-            _tell(pipe, pid)
-            for descriptor in descriptors:
-                os.close(descriptor)
-        else:
+        if not (pid := os.fork()):
+            signal.set_wakeup_fd(-1)
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
             server.close()
-            for descriptor in (pipe, *statuses.values()):
+            for descriptor in (pipe, signals, wakeup, *statuses.values()):
                 os.close(descriptor)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGCHLD})
-        if not pid:
             return _enter(request, descriptors)
-    return None
+        statuses[pid] = pipe
+        _tell(pipe, pid)
+        for descriptor in descriptors:
+            os.close(descriptor)
+
+
+def _reap(statuses: dict[int, int]) -> None:
+    """Report the exit status of each child that has ended."""
+    with suppress(ChildProcessError):
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            if (pipe := statuses.pop(ended[0], None)) is not None:
+                _tell(pipe, os.waitstatus_to_exitcode(ended[1]))
+                os.close(pipe)
 
 
 def _receive(server: socket.socket) -> tuple[_Request, list[int]] | None:

@@ -2,7 +2,7 @@
 
 A launcher may see a clock fault although its program does not. So a reading is noted only for a process that serves
 requests: one that has a socket or, if the node speaks over standard input, one that has no child. The process must
-also have seen the true time before, which rules out short-lived tools such as ``date`` or a health check.
+also have seen the true time, or be half a second old, which rules out tools such as ``date`` or a health check.
 
 libfaketime has three defects:
 
@@ -42,10 +42,12 @@ SOURCE = b"""
 #include <unistd.h>
 
 #define NOTE_GAP_NS 10000000
+#define YOUNG_NS 500000000
 #define DESCRIPTORS 1024
 
 static char path[4096], reads[4096];
 static int uses_stdio, has_seen_true_time;
+static long long started_ns;
 
 /* Read the offset, which is a sign, seconds, a point and nine digits. Return whether that succeeded. */
 static int read_offset(long long *seconds, long long *ns) {
@@ -66,7 +68,10 @@ static int read_offset(long long *seconds, long long *ns) {
 /* Some programs clear their environment. */
 __attribute__((constructor)) static void keep_environment(void) {
     long long seconds, ns;
+    struct timespec real;
     const char *named = getenv("FAKETIME_TIMESTAMP_FILE");
+    syscall(SYS_clock_gettime, CLOCK_REALTIME, &real);
+    started_ns = real.tv_sec * 1000000000LL + real.tv_nsec;
     if (named) strncpy(path, named, sizeof path - 1);
     named = getenv("SPLITBRAIN_CLOCK_READS");
     if (named) strncpy(reads, named, sizeof reads - 1);
@@ -88,7 +93,8 @@ static void note_reading(const struct timespec *real) {
     static long long noted_ns;
     long long real_ns = real->tv_sec * 1000000000LL + real->tv_nsec;
     int saved = errno;
-    if (!*reads || !has_seen_true_time || llabs(real_ns - noted_ns) < NOTE_GAP_NS) return;
+    if (!has_seen_true_time && real_ns - started_ns < YOUNG_NS) return;
+    if (!*reads || llabs(real_ns - noted_ns) < NOTE_GAP_NS) return;
     noted_ns = real_ns;
     long fd = serves_requests() ? syscall(SYS_openat, AT_FDCWD, reads, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
     if (fd >= 0) {

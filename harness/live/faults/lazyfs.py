@@ -32,13 +32,14 @@ from harness.live.faults.disk_errors import FAILED_SYNC, DiskCounts
 from harness.live.forking import Forked, ForkServer
 from harness.live.reaper import start_time
 from nemeses.port import DiskTrouble, NodeState
+from splitbrain_loader.names import ROOT
 
 DEVICE = Path("/dev/fuse")
 KIND = "fuse.splitbrain"
 SOURCE = "splitbrain-"
 PATIENCE_S = 30.0
 NO_FUSERMOUNT = "fusermount3 is not on the PATH (Debian: fuse3)"
-SERVER = ForkServer("harness.live.faults.mount")
+SERVER = ForkServer("harness.live.faults.mount", path=[str(ROOT)])
 """It runs while any folder is mounted. A process that makes many runs keeps it running in between."""
 
 

@@ -58,6 +58,15 @@ def served_by_n1(folder: Path, start_ms: int, stop_ms: int) -> int:
         pytest.param([on_n1("kill", 500, 1200), on_n1("power-loss", 1000, 3000)], id="later-one-lasts"),
         pytest.param([on_n1("kill", 500, 3000), on_n1("disk", 700, 1200, "full")], id="disk-in-kill"),
         pytest.param([on_n1("pause", 500, 3000), on_n1("kill", 1000, 1200)], id="kill-in-pause"),
+        pytest.param(
+            [
+                on_n1("pause", 500, 3000),
+                on_n1("pause", 600, 1500),
+                on_n1("kill", 700, 800),
+                on_n1("kill", 900, 999),
+            ],
+            id="two-kills-in-two-pauses",
+        ),
     ],
 )
 def test_a_node_is_away_until_its_last_fault_ends(tmp_path: Path, scheduled: list[Fault]) -> None:

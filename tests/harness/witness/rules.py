@@ -157,6 +157,10 @@ def heard_altered(record: Record, run: Run) -> bool:
     )
 
 
+def _was_held(ping: dict[str, Any], sent: Mapping[int, float], record: Record) -> bool:
+    return bool(sent.get(ping["token"], ping["time"]) + GLANCE_S < record.scheduled.end <= ping["time"])
+
+
 def heard_late(record: Record, run: Run) -> bool:
     """One late ping suffices, as from a node that restarts just before the fault ends."""
     return any(
@@ -169,8 +173,11 @@ def heard_late(record: Record, run: Run) -> bool:
 
 
 def missed_a_ping(record: Record, run: Run) -> bool:
+    """TCP sends a dropped ping again after the fault, so one that arrived only then counts too."""
     for sender, receiver in record.places(REACH):
-        heard = {ping["token"] for ping in run.logs[receiver].events if ping.get("peer") == sender}
+        pings = [ping for ping in run.logs[receiver].events if ping.get("peer") == sender]
+        sent = run.logs[sender].sent
+        heard = {ping["token"] for ping in pings if not _was_held(ping, sent, record)}
         period = Period(record.whole.begin - STEP_S, record.whole.end)
         if any(tick["token"] not in heard for tick in run.logs[sender].during(period, "tick")):
             return True

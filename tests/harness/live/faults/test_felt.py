@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from checkers import read_history
 from checkers.faults import Fault as Recorded
@@ -43,7 +44,7 @@ JUMP = Fault(
 POWER_LOSS = Fault(start_ms=500, stop_ms=600, family="power-loss", shape="all", target="all")
 
 
-def injected(folder: Path, script: str, fault: Fault) -> tuple[str, Recorded]:
+def injected(folder: Path, script: str, fault: Fault, *earlier: Fault) -> tuple[str, Recorded]:
     """Run a node behind a shell script, in which $node is its command. Return the verdict and the fault's record."""
     (folder / "node.py").write_text(NODE)
     (folder / "launcher.py").write_text(WATCHING_LAUNCHER)
@@ -52,10 +53,16 @@ def injected(folder: Path, script: str, fault: Fault) -> tuple[str, Recorded]:
     start.write_text(f'#!/bin/sh\ncd "{folder}"\npython="{python}"\nnode="{python} node.py"\n{script}\n')
     start.chmod(0o755)
     spec = RunSpec(
-        bin=str(start), env="process", workload="echo", nodes=1, time_limit=2, rate=50, faults=[fault]
+        bin=str(start),
+        env="process",
+        workload="echo",
+        nodes=1,
+        time_limit=max(2, fault.stop_ms / 1000),
+        rate=50,
+        faults=[*earlier, fault],
     )
     outcome = execute(spec, folder / "run", report=False)
-    [recorded] = faults(read_history(folder / "run" / "history.jsonl"))
+    *_, recorded = faults(read_history(folder / "run" / "history.jsonl"))
     return outcome.verdict, recorded
 
 
@@ -79,6 +86,14 @@ def test_a_clock_fault_counts_if_the_server_reads_it(tmp_path: Path, script: str
     verdict, fault = injected(tmp_path, script, JUMP)
     assert (verdict, fault.took_effect) == ("valid" if is_felt else "unknown", is_felt)
     assert is_felt or mentions(fault.idle, "n0", "dynamically linked")
+
+
+@pytest.mark.needs("faketime", "cc")
+@pytest.mark.nightly
+def test_a_clock_fault_counts_for_a_node_that_starts_during_it(tmp_path: Path) -> None:
+    kill = Fault(start_ms=100, stop_ms=500, family="kill", shape="all", target="all")
+    _, fault = injected(tmp_path, "$node reads-clock", replace(JUMP, start_ms=300, stop_ms=4000), kill)
+    assert fault.took_effect
 
 
 @pytest.mark.needs("fuse")
