@@ -81,12 +81,21 @@ async def applied(fault: Fault, port: TrafficPort, stream: Draws) -> AsyncIterat
 
 
 async def _has_running_receiver(port: TrafficPort, used: list[str], before: Mapping[str, NodeState]) -> bool:
-    """Return whether one of these links leads to a node that has sent on another, or has been up all along."""
-    senders, receivers = zip(*(name.split(">") for name in used), strict=True)
-    if len(port.nodes) > EACH_MAX or not set(senders).isdisjoint(receivers):
+    """Return whether one of these links leads to a node that has sent on another, or has been up all along.
+
+    Packets from a node that has been down all along are only its kernel's rejections, and do not count.
+    """
+    if len(port.nodes) > EACH_MAX:
+        return True
+    links = [name.split(">") for name in used]
+    senders = {src for src, _ in links}
+    if any(before[src].up and before[dst].up and dst in senders for src, dst in links):
         return True
     after = await port.observe()
-    return any(after[n].up and after[n].incarnation == before[n].incarnation for n in receivers)
+    restarted = {node for node in port.nodes if after[node].incarnation > before[node].incarnation}
+    running = restarted | {node for node in port.nodes if before[node].up}
+    steady = {node for node in running - restarted if after[node].up}
+    return any(src in running and dst in steady | (running & senders) for src, dst in links)
 
 
 def _withholds(rule: LinkRule, length_ns: int) -> bool:

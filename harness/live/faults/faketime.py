@@ -126,9 +126,11 @@ class FakeClock:
     def __init__(self, folder: Path, ask: Ask | None = None, *, uses_stdio: bool = False) -> None:
         self.folder = folder
         self._uses_stdio = uses_stdio
+        self._is_in_container = False
+        """A container cannot write to ``folder``, so only the node's answers show that it reads this clock."""
         self._reads = folder / "clock-reads"
-        self._answers = 0
-        """how often the node has told the time that this clock shows"""
+        self._answers: int | None = None
+        """how often in a row the node has told the time that this clock shows; None if it has never answered"""
         self._asked = ask
         self._path = folder / "faketime"
         self._offset_ns = self._rate_ppm = 0
@@ -147,6 +149,7 @@ class FakeClock:
 
     def environment(self, inside: str = "") -> dict[str, str]:
         """Return the variables that give a process this clock. ``inside``: libfaketime's path in its container."""
+        self._is_in_container |= bool(inside)
         inherited = {} if inside else dict(os.environ)
         fix, search = str(self._fix or ""), {}
         if " " in fix:  # LD_PRELOAD cannot name a path with spaces
@@ -196,9 +199,9 @@ class FakeClock:
 
     def reads(self) -> int | None:
         """Return a count that grows while the node reads this clock during a fault; None if nothing can tell."""
-        if self._fix is None and not self._answers:
-            return None
-        return self._answers + self._reads.stat().st_size
+        if self._fix is None or self._is_in_container:
+            return self._answers
+        return self._reads.stat().st_size
 
     async def read(self) -> Reading:
         reported = None if self._asked is None else await self._asked()
@@ -208,8 +211,9 @@ class FakeClock:
         before, after, wall = reported
         least, most = _ahead((after, wall)) - SLACK_NS, _ahead((before, wall)) + SLACK_NS
         if not least <= _ahead(exact) <= most:
+            self._answers = 0
             return (before + after) // 2, wall
-        self._answers += 1
+        self._answers = (self._answers or 0) + 1
         return exact
 
     def _read_locked(self) -> Reading:

@@ -89,9 +89,12 @@ def _silence(record: Record, run: Run) -> Iterator[Disagreement]:
     settle = run.slack * SETTLE_SHARE
     for node in record.rule.on_nodes(record.fault):
         events = run.logs[node].during(Period(begin + settle, end - settle))
-        if record.rule.family == "pause":  # a node that restarts must come up before it can be paused again
-            starts = [restart.down.end for restart in run.logs[node].restarts]
-            events = [e for e in events if not any(0 <= e["time"] - start < run.slack for start in starts)]
+        if (
+            record.rule.family == "pause"
+        ):  # it runs to handle a stop signal, and must come up to be paused again
+            downs = [restart.down for restart in run.logs[node].restarts]
+            running = [Period(down.begin - run.slack, down.end + run.slack) for down in downs]
+            events = [e for e in events if not any(p.begin <= e["time"] < p.end for p in running)]
         if events:
             details = f"{node} ran at {events[0]['time']:.2f} s, in {record.fault.describe()}, {record.whole}"
             is_certain = events[0]["time"] < record.scheduled.end and record.rule.family != "pause"
