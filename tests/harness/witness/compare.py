@@ -15,8 +15,9 @@ from tests.harness.witness.senses import ACTIVITY, DELAY, DISK, OFFSET, PACE, RE
 SETTLE_SHARE = 0.15
 """the share of the slack after which a change must have reached the node"""
 PART_S = 0.2
-BUSY_MACHINE = ("silent", "throttled", "slow", "cut")
-"""These readings need a fault only if they last longer than the slack. So does a delay."""
+BUSY_MACHINE = ("silent", "throttled", "slow", "cut", "full")
+"""These readings disagree only if they last longer than the slack, as does a delay. A node keeps its ``full`` pace
+while the harness waits for Docker to pause it."""
 
 
 class Disagreement(NamedTuple):
