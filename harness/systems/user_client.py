@@ -236,10 +236,11 @@ class ThreadedClient:
 
         def ask() -> None:
             settle = _outcome(partial(worker.invoke, body), done)
-            self._completions.put(loop, partial(finish, settle))
             if self._is_closed:  # the event loop may be gone, and then ``finish`` is never called
                 worker.close()
                 worker.stop()
+            # This comes last, because the worker may then be idle, and ``close`` must find its thread running.
+            self._completions.put(loop, partial(finish, settle))
 
         worker.submit(ask)
         return await done
