@@ -118,11 +118,12 @@ def test_a_nemesis_that_leaves_clocks_wrong(tmp_path: Path, monkeypatch: Patch, 
 
 
 def test_a_nemesis_driver_that_never_leaves_a_fault(tmp_path: Path, monkeypatch: Patch) -> None:
-    def note(self: NemesisDriver, fault: Any, value: dict[str, Any]) -> None:
+    def note(self: NemesisDriver, fault: Any, value: dict[str, Any]) -> Any:
         if value["phase"] == "stop":
             stops.append(value["fault"])
         if stops != [value["fault"]] or value["phase"] != "stop":
-            honest(self, fault, value)
+            return honest(self, fault, value)
+        return None
 
     honest, stops = NemesisDriver._note, list[int]()
     install(monkeypatch)
