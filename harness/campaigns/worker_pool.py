@@ -210,10 +210,8 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
 def work(pipe: Connection) -> None:
     """Call the functions that arrive on the pipe and send back results, until it closes or idles for ``IDLE_S``."""
     signal.signal(signal.SIGINT, lambda *_: None)  # nodes would inherit SIG_IGN
-    with (
-        lazyfs.SERVER,
-        suppress(EOFError, OSError),
-    ):  # the file systems of all runs are forked from one server
+    # The file systems of all runs are forked from one server.
+    with lazyfs.SERVER, suppress(EOFError, OSError):
         while pipe.poll(IDLE_S):
             function, argument = pipe.recv()
             pipe.send(function(argument))

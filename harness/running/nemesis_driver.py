@@ -316,7 +316,7 @@ class NemesisDriver:
             await self._watch.sleep_until(self._runtime, stop_ns(begun))
             until = self._runtime.now()
         await view.close()
-        # A triggered fault holds on in its exit.
+        # A triggered fault waits out its length while its context exits, so its healing begins later.
         healing_ns = until if fault.trigger is None else self._runtime.now()
         evidence = effect.evidence
         if family.needs == REACHABLE:
