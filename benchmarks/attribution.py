@@ -53,7 +53,7 @@ class ScriptedRuns:
     def pairs_that_fit(self, _ended: object) -> int:
         return 1
 
-    def execute(self, specs: Mapping[str, RunSpec], _at_once: int) -> list[Run]:
+    def execute(self, specs: Mapping[str, RunSpec], *_sizes: int) -> list[Run]:
         rates = (self._rates[name.partition("-")[0]] for name in specs)
         return [Run(SPEC, anomalies=[SIGN] if self._draws.random() < rate else []) for rate in rates]
 

@@ -60,6 +60,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/limits.py",
         "harness/campaigns/recovery_calibration.py",
         "harness/running/resource_use.py",
+        "harness/campaigns/shared_machine.py",
         "harness/campaigns/shrink_failures.py",
         "harness/campaigns/side_by_side.py",
         "harness/campaigns/starvation.py",

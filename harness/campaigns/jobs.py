@@ -18,6 +18,7 @@ from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.histograms import binned_lengths
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_fraction, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
+from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import overdue_s, separate_failures
 from harness.campaigns.workload_totals import Scope
 from harness.diagnosis import declared
@@ -330,23 +331,26 @@ def results(
     place: Place | Nearest,
     source: Callable[[], Job | Batch | None],
     waiting: Callable[[], None] = lambda: None,
+    machine: SharedMachine | None = None,
 ) -> Iterator[tuple[Job | Batch, Any]]:
     """Submit the jobs from ``source`` to the worker pool in order, and yield results as they complete.
 
     ``source`` is called again after each result; None means that there is no job now. The iteration ends when no job
-    is left. ``waiting`` is called when no result has come for ``PATIENCE_S``.
+    is left. ``waiting`` is called when no result has come for ``PATIENCE_S``. If the jobs share a ``machine``,
+    ``source`` is also called when a cluster becomes free there, and the iteration ends when it is closed.
     """
     under_way: dict[Future[Any], tuple[Job | Batch, int]] = {}
-    while True:
+    while not (machine and machine.is_closed):
+        vacancies = [machine.vacancy()] if machine else []
         capacity = place.capacity()
         while len(under_way) < capacity and (job := source()) is not None:
             under_way[place.begin(job)] = job, 1
         if not under_way:
             return
-        done, _ = wait(under_way, PATIENCE_S, FIRST_COMPLETED)
+        done, _ = wait([*under_way, *vacancies], PATIENCE_S, FIRST_COMPLETED)
         if not done:
             waiting()
-        for future in done:
+        for future in done.difference(vacancies):
             job, tries = under_way.pop(future)
             try:
                 result = place.ended(job, future)

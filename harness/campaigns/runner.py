@@ -30,11 +30,13 @@ from harness.campaigns.markdown_summary import summary
 from harness.campaigns.matrix_labels import program_names
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
 from harness.campaigns.tested_code import CodeRecord
 from harness.campaigns.work_source import Summary, WorkSource
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import HarnessError
+from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.shrinking.search import as_played
 from harness.storage import logs, node_data
@@ -195,11 +197,15 @@ class CampaignRunner:
         self._lanes = _lanes([*tries(known), *self.baseline_runs, *planned])
         self._lane_by_number = {run.number: lane for lane in self._lanes for run in lane.waiting}
         self.clusters = self._work.clusters or SideBySide(campaign.clusters)
+        self.machine = SharedMachine()
+        """is replaced by one whose other users take some of these clusters"""
         self._restarts: deque[Planned] = deque()
         """runs whose cluster failed to start alongside others, waiting for a retry"""
+        self._in_workers = 0
         self._beside: dict[str, Job] = {}
         """by their names, the runs on real clusters that are under way in workers"""
         self._failed_starts: Counter[int] = Counter()
+        self._has_retried_sharing = False
         self._doubtful: dict[int, tuple[Job, Entry]] = {}
         """by their numbers, the runs whose timing anomalies wait for confirmation"""
         self._repeated_signs: set[str] = set()
@@ -278,17 +284,27 @@ class CampaignRunner:
     def _run_rest(self, local: Place, remote: Place | None) -> None:
         """Execute runs side by side in workers for as long as possible, then one alone in this process, and so on."""
         place = local if remote is None else Nearest(remote, local)
+        machine, source = self.machine, partial(self._next_admitted, remote)
         while True:
-            source = partial(self._next_beside, remote)
-            for job, result in results(place, source, self.progress.waiting):
+            for job, result in results(place, source, self.progress.waiting, machine):
+                self._in_workers -= 1
                 self._ended(job, result)
                 if self._work.is_over():
                     return
-            if (alone := self._next_alone()) is None:
-                return
-            with heartbeat(self.progress.waiting):
-                outcome = attempt(alone)
+            with machine.alone():
+                if machine.is_closed or (alone := self._next_alone()) is None:
+                    return
+                with heartbeat(self.progress.waiting), cut_off_when(lambda: machine.is_closed):
+                    outcome = attempt(alone)
             self._ended(alone, outcome)
+
+    def _next_admitted(self, remote: Place | None) -> Job | Batch | None:
+        """Return the next job for a worker, if the machine's other users leave room for it."""
+        is_admitted = self.machine.admit(self._in_workers, self.clusters.limit)
+        job = self._next_beside(remote) if is_admitted else None
+        self._in_workers += job is not None
+        self.machine.count(self._in_workers)
+        return job
 
     def _next_beside(self, remote: Place | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
@@ -354,13 +370,14 @@ class CampaignRunner:
 
     def _ended(self, job: Job | Batch, result: Any) -> None:
         """Count the result of a job, unless other clusters or the end of the time may have caused it."""
-        self._beside.pop(job.name, None)
+        had_guests = self._beside.pop(job.name, None) is not None and self.machine.has_guests
         is_typical = isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec)
-        shared = self.clusters.end(job.name, result.use if is_typical else None)
+        shared = self.clusters.end(job.name, result.use if is_typical else None) or had_guests
         if isinstance(job, Batch):
             self._finished(job, result)
             return
         excuse = self._work.attempt_ended(job, result, shared=shared)
+        self._recover(job, result, shared=shared)
         first = self._doubtful.pop(job.planned.number, None)
         if isinstance(result, Failure) and first is not None:
             shutil.rmtree(job.folder, ignore_errors=True)
@@ -398,6 +415,18 @@ class CampaignRunner:
                 f"{failure.message}"
             )
         self.progress.note(text, job.relative)
+
+    def _recover(self, job: Job, result: Entry | Failure, *, shared: bool) -> None:
+        """Raise the number of clusters again, if a result shows that failed starts need not have lowered it."""
+        failed_starts = self._failed_starts[job.planned.number]
+        if isinstance(result, Failure):
+            if result.at_start and failed_starts and not shared:  # the other clusters were not the cause
+                self.clusters.recover(job.name, CLUSTERS_MAX)
+        elif shared:
+            self.clusters.recover(job.name)
+        elif failed_starts and not self._has_retried_sharing:  # one failed start may be chance
+            self._has_retried_sharing = True
+            self.clusters.recover(job.name)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
         if self._is_established(entry):

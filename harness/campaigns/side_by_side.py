@@ -138,7 +138,7 @@ class SideBySide:
         self.machines = 1
         """how many machines share the runs"""
         self._stated = clusters
-        self._most = most
+        self._most = self._allowed = most
         self._start_s = start_s
         self._per_core = PER_CORE * USUAL_NODES / max(nodes, USUAL_NODES)
         self._available = None if use is None or use.idle is None else use.idle + use.load
@@ -239,3 +239,9 @@ class SideBySide:
         before, self._most = self.limit, max(1, self.limit // 2)
         self._before_cut = set(self._running)
         return self.limit < before
+
+    def recover(self, name: str, clusters: int = 1) -> None:
+        """Give back some ``clusters`` that ``halve`` took, because of a job that began after the last cut."""
+        if name not in self._before_cut:
+            self._most = min(self._allowed, self._most + clusters)
+        self._before_cut.discard(name)

@@ -169,6 +169,10 @@ class LocalPool:
         self._processes.stop_idle()
         self._closing.close()
 
+    def interrupt(self) -> None:
+        """Cut off the runs that are under way, and any later ones. May be called from any thread."""
+        self._processes.end()
+
     def capacity(self) -> int:
         return self._runs
 

@@ -60,14 +60,14 @@ class Attribution(Experiment):
             return []
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
         pairs = self._runs.pairs_that_fit(self._latest if done else [run])
-        if not done:  # the hunt's other runs may not have ended
+        if not done:  # a few rounds decide most old failures
             pairs //= 2
         numbers = range(done, done + max(1, 2 * pairs // len(arms)))
         subject = self._subject
         specs = {BASE: subject.on_base(run.spec), CHANGE: subject.on_change(run.spec)}
         specs[MIXED] = subject.unmarked(run.spec)
         named = {f"{arm}-{number + 1}": specs[arm] for number in numbers for arm in arms}
-        self._latest = self._runs.execute(named, 2 * max(1, pairs))
+        self._latest = self._runs.execute(named, 2 * max(1, pairs), len(arms))
         ended = dict(zip(named, self._latest, strict=True))
         return [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
 

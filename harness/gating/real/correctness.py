@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 
 from msgspec.structs import replace
@@ -18,12 +19,14 @@ from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.correctness import QuietProgress, tolerated_by
 from harness.gating.floor import ExtraTime
 from harness.gating.real.bench import Bench
-from harness.gating.real.runs import Run
+from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
+from harness.hunting import load, sweeps
 from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.orchestration import open_runner
 from harness.hunting.real_recipes import OF_A_GATE
 from harness.hunting.real_scheduler import RealScheduler
+from harness.hunting.recipe import Recipe
 from harness.hunting.scheduler import Bounds, Goal
 from harness.planning.upgrades import is_upgrade
 from harness.storage.store import Store
@@ -35,12 +38,18 @@ RUNS_MIN = 2
 """how many runs with effective faults need a verdict, however short the budget is"""
 START_S = 30.0
 """the next run may take this much longer than twice the last"""
+HUNT_SHARE = 0.5
+"""the least share of the budget in which the hunt has clusters"""
+SATURATING = (load.LOAD, sweeps.HOLD_SWEEP)
+"""the recipes whose runs take all the CPU time that they get"""
 
 
 class RealHunt:
-    """A hunt that ends at the first new failure. The time that attribution takes is added to it."""
+    """A hunt that ends at the first new failure. It uses the clusters that attribution and other questions leave."""
 
     def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
+        self.may_saturate = False
+        """whether the other questions have their measurements"""
         self._inquiry = inquiry
         self._bench = bench
         self.runs: list[Run] = []
@@ -50,17 +59,37 @@ class RealHunt:
         bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
         progress = QuietProgress(space, console(), bounds.seconds)
         goal = Goal(is_wanted=lambda _spec, _sign: False, stops=self._stops)
-        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
+        recipes = [self._patient(recipe) if recipe.name in SATURATING else recipe for recipe in OF_A_GATE]
+        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=recipes)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
         self._extra_time = ExtraTime(self.scheduler)
         self._began = time.monotonic()
+        self._until = inquiry.until
+        self._spare_s = max(0.0, bounds.seconds - HUNT_SHARE * bench.subject.seconds)
+        """how much longer it may be left without a cluster before it is extended"""
+        self._examiner = ThreadPoolExecutor(1, "splitbrain-attribution")
+        self._examined: list[Future[None]] = []
+        machine = self._runner.machine = bench.runs.machine
+        machine.limit, machine.on_wait = self.scheduler.clusters.limit, self._make_up_for
+
+    def _patient(self, recipe: Recipe) -> Recipe:
+        return recipe._replace(applies=lambda draft: self.may_saturate and recipe.applies(draft))
 
     def run(self) -> None:
+        """Hunt, and wait until the failures are attributed."""
+        with self._examiner, self._bench.runs.stopping_on_error():
+            self._hunt()
+            self._bench.runs.machine.count(0)
+            for examined in self._examined:
+                examined.result()
+
+    def _hunt(self) -> None:
         if self._bench.subject.is_runtime and not self._bench.has_failed:
-            for run in self._bench.runs.execute(dict(runtime_runs(self.scheduler.space, self._inquiry.seed))):
+            specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
+            for run in self._bench.runs.execute(specs, PAIR, 1):
                 self._add(run)
-                if run.unknown:
+                if run.unknown and not self._bench.has_failed:
                     self._weak.append(f"the run {run.directory.name} had no verdict")
         if self._bench.has_failed or not self._bench.runs.has_time():
             self._runner.finish()
@@ -70,6 +99,14 @@ class RealHunt:
         except KeyboardInterrupt:
             self._runner.finish()
             raise
+
+    def _make_up_for(self, waited_s: float) -> None:
+        """Extend the hunt so that it keeps its share. A quarter of the extra time stays for attribution."""
+        owed_s, self._spare_s = waited_s - self._spare_s, max(0.0, self._spare_s - waited_s)
+        latest = self._bench.runs.until - self._bench.subject.floor.extra_s / 4
+        added_s = max(0.0, min(owed_s, latest - self._until))
+        self._until += added_s
+        self.scheduler.extend(added_s)
 
     def _stops(self, _job: Job | Batch, result: object) -> bool:
         if isinstance(result, Entry):
@@ -108,13 +145,19 @@ class RealHunt:
         return [name for name in self._fault_types() if runs[name] < self._bench.subject.floor.fault_runs]
 
     def _add(self, run: Run) -> None:
+        """Have a failed run attributed. The hunt pauses if it finds failures faster than that."""
         self.runs.append(run)
-        began = time.monotonic()
-        self._bench.examine(run)
-        now = time.monotonic()
-        # Half of the time that is left stays free for attributing the last failures.
-        spare_s = (self._bench.runs.until - now) / 2 - self.scheduler.within_s()
-        self.scheduler.extend(max(0.0, min(now - began, spare_s)))
+        if not run.anomalies:
+            return
+        machine = self._bench.runs.machine
+        is_behind = not all(examined.done() for examined in self._examined)
+        release = machine.reserve(machine.limit if is_behind else PAIR)
+        self._examined.append(self._examiner.submit(self._examine, run))
+        self._examined[-1].add_done_callback(lambda _: release())
+
+    def _examine(self, run: Run) -> None:
+        with self._bench.runs.stopping_on_error():
+            self._bench.examine(run)
 
     def answer(self) -> Answer:
         if self._bench.is_rejected and not self._bench.cases:

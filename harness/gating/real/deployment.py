@@ -7,13 +7,15 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from harness.campaigns.shared_machine import WHOLE
 from harness.errors import one_line
+from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import UPGRADING, Case
 from harness.gating.deployment import MIXED
 from harness.gating.real.attribution import finding_of
 from harness.gating.real.bench import Bench
-from harness.gating.real.runs import Run, plain_run
+from harness.gating.real.runs import NO_START, PAIR, Run, plain_run
 from harness.hunting import bare_quorums
 from harness.hunting.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.first_runs import telling
@@ -48,21 +50,34 @@ class Deployments:
         self._accepted = accepted
         self._bench = bench
         self._runs: dict[str, Run] = {}
+        self._disturbed: dict[str, Run] = {}
+        """the first attempts of the runs that were repeated while the hunt paused"""
         self._cases: list[Case] = []
         self._breaks: dict[str, Finding] = {}
 
-    def run(self, inquiry: Inquiry) -> None:
+    def run(self, inquiry: Inquiry, at_once: int = PAIR) -> None:
         bench = self._bench
         specs = dict(self._specs(inquiry.seed))
-        self._runs = dict(zip(specs, bench.runs.execute(specs), strict=True))
+        self._runs = dict(zip(specs, bench.runs.execute(specs, at_once, 1), strict=True))
+        self._repeat_disturbed()
         again = {name: spec for name, spec in self._specs(inquiry.seed + 1) if self._runs[name].unknown}
-        self._runs |= zip(again, bench.runs.execute(again), strict=True)
+        self._runs |= zip(again, bench.runs.execute(again, PAIR, 1), strict=True)
         if first := next((run for run in self._runs.values() if run.entry), None):
             bench.under_kills.append(bench.pair(first.spec))
         for name, run in self._runs.items():
             is_stopped = bench.has_new_failure or any(key not in self._accepted for key in self._breaks)
             if run.anomalies and not is_stopped and _key(name) not in self._breaks:
                 self._examine(name, run)
+
+    def _repeat_disturbed(self) -> None:
+        """Repeat the runs that may have failed because of the other clusters, while the hunt pauses."""
+        runs = self._bench.runs
+        self._disturbed = {
+            name: run for name, run in self._runs.items() if run.is_doubtful or NO_START in run.anomalies
+        }
+        again = {name: run.spec for name, run in self._disturbed.items()}
+        with runs.machine.reserving(WHOLE):
+            self._runs |= zip(again, runs.execute(again, PAIR, 1), strict=True)
 
     def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
         space, subject = self._bench.prepared.space, self._bench.subject
@@ -92,7 +107,7 @@ class Deployments:
             text = f"{subject} failed where the new version alone passed: {run.anomalies[0]}."
             self._breaks[key] = Finding(text=text, key=key, details=[run.why], run=str(run.directory))
             return
-        for case in attribution.examine(run, UPGRADING):
+        for case in self._bench.attribute(run, UPGRADING):
             origin, sign = attribution.origin(case), case.failure.sign
             if origin == "mixed":
                 self._breaks[key] = finding_of(
@@ -117,9 +132,11 @@ class Deployments:
             why = (
                 "Both versions have the same images and services"
                 if is_same
-                else "The change fails without faults"
+                else "The change has already failed"
             )
             return Answer(summary=f"{why}, so no upgrade was run.", skipped=True)
+        if self._bench.has_failed and not self._breaks and any(run.unknown for run in self._runs.values()):
+            return skipped.after_failure()
         checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
         workloads = listing(list(dict.fromkeys(run.spec.workload for run in self._runs.values())))
         summary = f"Ran {listing(list(dict.fromkeys(checked))) or 'no upgrade'}. Workloads: {workloads}."
@@ -133,6 +150,12 @@ class Deployments:
                 answer.undecided = f"{_words(name, run)} could not be checked: {run.unknown}"
             elif run.anomalies and self._bench.has_new_failure and not self._cases:
                 answer.undecided = f"{_words(name, run)} failed, but so does the new version alone"
+        for name, first in self._disturbed.items():
+            if self._runs[name].is_valid:
+                text = f"{_words(name, first).capitalize()} failed on the busy machine, and passed when repeated."
+                answer.findings.append(
+                    Finding(text=text, level="warning", details=[first.why], run=str(first.directory))
+                )
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer

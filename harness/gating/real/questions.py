@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -19,21 +20,20 @@ from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, TESTED
 from harness.gating.real import costs, tested
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
-from harness.gating.real.correctness import RealHunt
+from harness.gating.real.correctness import HUNT_SHARE, RealHunt
 from harness.gating.real.deployment import Deployments
 from harness.gating.real.first_runs import FirstRuns
-from harness.gating.real.runs import Runs, Workers
+from harness.gating.real.runs import CLUSTERS_MAX, PAIR, Runs, Workers
 from harness.gating.real.subject import Subject
 from harness.hunting import load
 from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
+from harness.hunting.space import SearchSpace
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 
-COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
-"""of the budget: the most for costs that do not look worse, and the least for the hunt"""
-CLUSTERS_MAX = 10
-"""enough for the five pairs that can attribute a failure"""
+COSTS_SHARE, COSTS_BESIDE_SHARE = 0.2, 0.4
+"""the most of the budget for costs that do not look worse; the second if the hunt has most clusters meanwhile"""
 FIRST_RUN_S = 3600.0
 """the limit on the base's first run, in which Compose builds its images"""
 
@@ -55,18 +55,16 @@ class RealQuestions:
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
-        subject = self.subject
-        with Workers(min(subject.choices.clusters or CLUSTERS_MAX, most_clusters(subject.spec))) as pool:
+        subject, most = self.subject, most_clusters(self.subject.spec)
+        with Workers(min(subject.choices.clusters or most, most)) as pool:
             bench = self._bench(pool)
             accepted = {line.key for line in self.accepting if line.protocol == subject.spec.name}
             deployments = Deployments(bench, accepted)
-            slower = (
-                skipped.base_fails() if bench.base_failure else self._compare(bench, deployments, tolerances)
-            )
+            self._try_load(bench)
             hunt_s = max(self._until - time.monotonic(), HUNT_SHARE * subject.seconds)
             with self._asking(CORRECT, min(hunt_s, bench.runs.until - time.monotonic())) as inquiry:
                 hunt = RealHunt(inquiry, bench)
-                hunt.run()
+                slower = self._beside(hunt, bench, deployments, tolerances)
         bench.observe([*bench.runs.ended, *hunt.runs])
         answers = {CORRECT: hunt.answer()}
         answers[CORRECT].weak += self._weak
@@ -82,29 +80,49 @@ class RealQuestions:
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
 
-    def _compare(self, bench: Bench, deployments: Deployments, tolerances: Mapping[str, float]) -> Answer:
-        """Try a load and the upgrades, and return the answer about costs."""
-        subject = self.subject
-        if not bench.has_new_failure:
-            self._try_without_faults(bench)
-        if subject.base and not (subject.is_runtime or bench.has_new_failure):
-            with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
-                deployments.run(inquiry)
-            bench.is_rejected = self._stops(deployments.answer([]))
-        with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
-            slower = self._costs(inquiry, bench, tolerances)
-        bench.is_rejected |= self._stops(slower)
-        return slower
+    def _beside(
+        self, hunt: RealHunt, bench: Bench, deployments: Deployments, tolerances: Mapping[str, float]
+    ) -> Answer:
+        """Hunt while another thread asks about deployment and costs, and return the answer about costs."""
+        runs = bench.runs
+        # The hunt's runs are long, so it must leave room from the start: for a pair, and for the upgrades.
+        at_once = max(PAIR, min(CLUSTERS_MAX, runs.machine.limit // 2))
+        release_pair, release_others = runs.machine.reserve(PAIR), runs.machine.reserve(at_once - PAIR)
 
-    def _try_without_faults(self, bench: Bench) -> None:
+        def compare() -> Answer:
+            with runs.stopping_on_error():
+                self._deploy(bench, deployments, at_once)
+                release_others()
+                slower = self._costs(bench, tolerances)
+                hunt.may_saturate = True
+                release_pair()
+            return slower
+
+        with ThreadPoolExecutor(1, "splitbrain-questions") as thread, runs.stopping_on_error():
+            compared = thread.submit(compare)
+            hunt.run()
+            return compared.result()
+
+    def _try_load(self, bench: Bench) -> None:
         """Look for a failure that needs no fault, which is cheapest to attribute in a brief run without any."""
         space = bench.prepared.space
-        if space.nemesis or not load.is_possible(space):
-            costs.add_pair(bench, self.seed)
-            return
-        spec = load.load_run(space, self.seed, telling(space.workloads)[0], load.FIRST_S)
-        [run] = bench.runs.execute({"load": spec})
-        bench.examine(run)
+        if _has_load(space) and not (bench.base_failure or bench.has_new_failure):
+            spec = load.load_run(space, self.seed, telling(space.workloads)[0], load.FIRST_S)
+            [run] = bench.runs.execute({"load": spec})
+            bench.examine(run)
+
+    def _deploy(self, bench: Bench, deployments: Deployments, at_once: int) -> None:
+        subject = self.subject
+        if not (_has_load(bench.prepared.space) or bench.base_failure or bench.has_new_failure):
+            costs.add_pair(bench, self.seed)  # in place of the load
+        if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_new_failure):
+            with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
+                deployments.run(inquiry, at_once)
+            self._reject_for(bench, deployments.answer([]))
+
+    def _reject_for(self, bench: Bench, answer: Answer) -> None:
+        bench.is_rejected |= self._stops(answer)
+        bench.stop_if_failed()
 
     def _stops(self, answer: Answer) -> bool:
         """Return whether an answer has a failure that no line accepts."""
@@ -112,12 +130,21 @@ class RealQuestions:
             acceptance.accept(self.accepting, self.subject.spec.name, finding)
         return answer.verdict == "invalid"
 
-    def _costs(self, inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
+    def _costs(self, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
         space = bench.prepared.space
+        if bench.base_failure:
+            return skipped.base_fails()
         if space.system.is_application and not space.base.drivers:
             summary = "Without drivers there are no operations to measure; add some with --checks."
             return Answer(summary=summary, skipped=True, weak=["no requests were sent"])
-        return costs.answer(inquiry, bench, tolerances)
+        seconds = COSTS_SHARE * self.subject.seconds
+        if bench.runs.machine.limit >= 2 * PAIR:
+            left_s = self._until - time.monotonic()
+            seconds = max(seconds, min(left_s, COSTS_BESIDE_SHARE * self.subject.seconds))
+        with self._asking(SLOWER, seconds) as inquiry:
+            answer = costs.answer(inquiry, bench, tolerances)
+        self._reject_for(bench, answer)
+        return answer
 
     def _tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:
         if bench.has_failed:
@@ -180,3 +207,7 @@ class RealQuestions:
 
     def _indented(self, text: str) -> None:
         self.note(f"  {text}")
+
+
+def _has_load(space: SearchSpace) -> bool:
+    return load.is_possible(space) and not space.nemesis

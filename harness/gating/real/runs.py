@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
-from concurrent.futures import Future
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from dataclasses import replace as with_fields
 from functools import partial
 from itertools import count
 from pathlib import Path
+from threading import Lock
 from typing import Any
 
 from msgspec.structs import replace
@@ -17,6 +19,7 @@ from msgspec.structs import replace
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import Batch, Failure, Job, results
 from harness.campaigns.journal_entry import Entry
+from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
 from harness.campaigns.worker_pool import LocalPool
 from harness.comparing.sides import figures_of
@@ -32,8 +35,11 @@ from nemeses.schedule import Schedule
 NO_START = "startup:failed"
 """stands for an anomaly if the cluster did not start"""
 RATE_MAX = 100.0
+PAIR = 2
+CLUSTERS_MAX = 10
+"""the most for one question: enough for the five pairs that can attribute a failure"""
 GAP_SHARE = 0.1
-"""the time between the starts of two pairs, as a share of their length"""
+"""the time between the starts of two groups of runs, as a share of their length"""
 
 
 @dataclass(frozen=True)
@@ -90,6 +96,10 @@ class Workers(LocalPool):
         self._of_base.__exit__(*error)
         super().__exit__(*error)
 
+    def interrupt(self) -> None:
+        self._of_base.interrupt()
+        super().interrupt()
+
     def begin(self, job: Job | Batch) -> Future[Any]:
         assert isinstance(job, Job)
         if job.spec.system == self.base_client:
@@ -102,17 +112,37 @@ class Workers(LocalPool):
 
 
 class Runs:
-    """Keeps the runs in ``directory``. Each is cut off at the monotonic time ``until``."""
+    """Keeps the runs in ``directory``. Each is cut off at the monotonic time ``until``.
+
+    Several threads may execute runs, which share the ``machine`` with the hunt.
+    """
 
     def __init__(self, pool: Workers, directory: Path, until: float) -> None:
+        self.machine = SharedMachine(min(PAIR, pool.capacity()))
         self.until = until
         self.ended: list[Run] = []
         self.pool = pool
         self._directory = directory
         self._numbers = count(1)
+        self._starting = Lock()
+        self._next_start = 0.0
 
     def has_time(self) -> bool:
-        return time.monotonic() < self.until
+        return time.monotonic() < self.until and not self.machine.is_closed
+
+    def stop(self) -> None:
+        """Cut off all runs, also those of the hunt, and begin no others."""
+        self.machine.close()
+        self.pool.interrupt()
+
+    @contextmanager
+    def stopping_on_error(self) -> Iterator[None]:
+        """Keep the runs of other threads from delaying an error or Ctrl-C."""
+        try:
+            yield
+        except BaseException:
+            self.stop()
+            raise
 
     def pairs_that_fit(self, ended: Sequence[Outcome]) -> int:
         """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts."""
@@ -120,34 +150,48 @@ class Runs:
         if len(uses) < len(ended) or any(run.is_doubtful or run.unknown for run in ended):
             return 1
         heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
-        clusters = SideBySide(None, heaviest, self.pool.capacity(), nodes=ended[0].spec.nodes)
+        clusters = SideBySide(
+            None, heaviest, min(CLUSTERS_MAX, self.pool.capacity()), nodes=ended[0].spec.nodes
+        )
         return max(1, clusters.limit // 2)
 
-    def execute(self, specs: Mapping[str, RunSpec], at_once: int = 2) -> list[Run]:
-        """Execute the named runs side by side, if the pool has room. They take turns at starting first."""
+    def execute(self, specs: Mapping[str, RunSpec], at_once: int = PAIR, together: int = PAIR) -> list[Run]:
+        """Execute the named runs side by side, in groups that start ``together`` and take turns at who is first."""
         number = next(self._numbers)
         named = {f"{number:03d}-{name}": spec for name, spec in specs.items()}
-        waiting = list(reversed(named) if number % 2 else named)
+        order = list(named.items())[:: -1 if number % 2 else 1]
+        size = min(together, self.pool.capacity())
+        groups = [dict(order[first : first + size]) for first in range(0, len(order), size)]
         ended: dict[str, Entry | Failure] = {}
-
-        def next_job() -> Job | None:
-            running = len(named) - len(waiting) - len(ended)
-            if not waiting or running >= at_once:
-                return None
-            name = waiting.pop()
-            # Starts need the most CPU time, so each pair begins a little after the one before it.
-            gap_s = min(max(GAP_S), GAP_SHARE * named[name].time_limit)
-            return replace(self._job(name, named[name]), delay_s=running // 2 * gap_s)
-
-        for job, result in results(self.pool, next_job):
-            ended[job.name] = result
+        with (
+            ThreadPoolExecutor(max(1, at_once // size), "splitbrain-group") as threads,
+            self.stopping_on_error(),
+        ):
+            for some in threads.map(self._group, groups):
+                ended |= some
         found = [self._run(name, spec, ended[name]) for name, spec in named.items()]
         self.ended += found
         return found
 
-    def _job(self, name: str, spec: RunSpec) -> Job:
-        planned = Planned(0, 0, "", "valid", spec)
-        return Job(planned, str(self._directory / name), name, "all", within_s=self.until - time.monotonic())
+    def _group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | Failure]:
+        with self.machine.guest(len(specs)):
+            if self.machine.is_closed:
+                return dict.fromkeys(specs, Failure("the gate ended before this run", "", cut_off=True))
+            delay_s = self._turn_s(max(spec.time_limit for spec in specs.values()))
+            jobs = (self._job(name, spec, delay_s) for name, spec in specs.items())
+            return {job.name: result for job, result in results(self.pool, partial(next, jobs, None))}
+
+    def _turn_s(self, length_s: float) -> float:
+        """Return how long a group must wait. Starts need the most CPU time, so they follow each other."""
+        with self._starting:
+            now = time.monotonic()
+            start = max(now, self._next_start)
+            self._next_start = start + min(max(GAP_S), GAP_SHARE * length_s)
+        return start - now
+
+    def _job(self, name: str, spec: RunSpec, delay_s: float) -> Job:
+        planned, within_s = Planned(0, 0, "", "valid", spec), self.until - time.monotonic()
+        return Job(planned, str(self._directory / name), name, "all", delay_s=delay_s, within_s=within_s)
 
     def _run(self, name: str, spec: RunSpec, result: Entry | Failure) -> Run:
         directory = self._directory / name

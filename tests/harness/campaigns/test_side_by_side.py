@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from itertools import count
 from pathlib import Path
 from threading import Barrier
 
@@ -165,6 +166,30 @@ def test_clusters_that_cannot_start_together_run_one_at_a_time(
     assert mentions(out, "one at a time", "address in use")
     assert [entry.refused for entry in state.runs] == [False, False, False, True], "alone, it counts"
     assert code == 254
+
+
+@pytest.mark.parametrize(("clusters", "failures"), [(2, 1), (3, 1), (4, 1), (4, 3)])
+def test_one_run_that_does_not_start_leaves_the_others_side_by_side(
+    call: Call, monkeypatch: pytest.MonkeyPatch, clusters: int, failures: int
+) -> None:
+    """It fails once by chance, or also alone. The last runs wait for each other."""
+    first, last, attempts = Barrier(2, timeout=30), Barrier(clusters, timeout=30), count(1)
+
+    def judge(spec: RunSpec) -> Verdict:
+        attempt = next(attempts) if spec.seed == 1 else 0
+        if attempt == 1 or spec.seed == 2:
+            first.wait()
+        if 0 < attempt <= failures:
+            raise StartError("node n0 exited")
+        if spec.seed > 40 - clusters:
+            last.wait()
+        time.sleep(0.01)
+        return "valid"
+
+    side_by_side(monkeypatch)
+    install(monkeypatch, judge)
+    _, out, state = run(call, CAMPAIGN.replace("count: 4", "count: 40") + f"clusters: {clusters}\n")
+    assert state.figures.valid == 40 - (failures > 1), out
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.campaigns.journal_entry import Bite
+from harness.campaigns.shared_machine import SharedMachine
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
@@ -39,6 +40,10 @@ class Scripted:
 
     def __init__(self, script, most=math.inf):
         self.script, self.most, self.ended = script, most, []
+        self.machine = SharedMachine()
+
+    def stop(self):
+        self.machine.close()
 
     def has_time(self):
         return len(self.ended) < self.most
@@ -46,7 +51,7 @@ class Scripted:
     def pairs_that_fit(self, _ended):
         return 1
 
-    def execute(self, specs, _at_once=2):
+    def execute(self, specs, *_sizes):
         found = list(map(self._run, specs.values()))
         self.ended += found
         return found
@@ -281,6 +286,26 @@ def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
     deployments = Deployments(bench_of(failing(rolling=pattern)))
     deployments.run(inquiry())
     assert deployments.answer([]).verdict == verdict
+
+
+@pytest.mark.parametrize(("recurs", "verdict"), [(False, "valid"), (True, "invalid")])
+def test_an_upgrade_that_failed_without_cpu_is_repeated_while_the_hunt_pauses(recurs, verdict):
+    failures = chain([True], repeat(recurs))
+    starved = {"anomalies": [LOST], "is_doubtful": True}
+    deployments = Deployments(bench_of(lambda name: starved if name == "rolling" and next(failures) else {}))
+    deployments.run(inquiry())
+    answer = deployments.answer([])
+    assert (answer.verdict, len(answer.findings)) == (verdict, 1)
+
+
+def test_a_new_failure_ends_the_other_questions():
+    bench = bench_of(failing(change="L", canary="?"))
+    deployments = Deployments(bench)
+    deployments.run(inquiry())
+    assert not bench.runs.machine.is_closed
+    assert attributed(bench).verdict == "invalid"
+    assert bench.runs.machine.is_closed
+    assert deployments.answer([]).skipped
 
 
 @pytest.mark.parametrize("effective", [0, 1])
