@@ -45,6 +45,7 @@ from nemeses.port import DiskTrouble
 
 CACHE_S = 3600
 """How long the kernel may cache names and attributes: long, as they change only through the kernel."""
+NO_TROUBLE = DiskTrouble()
 BUSY_S = 20.0
 PINNED_S = 2.0
 """how long after an unmount the server waits for the kernel to end its session"""
@@ -94,7 +95,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         The harness is exempt, as it writes configuration files. So is the kernel's write-back of mapped pages, which
         has no caller to whom it could report an error.
         """
-        if self._faulty.trouble == DiskTrouble():
+        if self._faulty.trouble == NO_TROUBLE:
             return False
         caller = mfusepy.fuse_get_context()[2]
         return caller != 0 and not self._is_harness(caller)

@@ -36,6 +36,7 @@ from typing import Protocol
 import msgspec
 
 PAGE, BLOCK = 4096, 512
+CHUNK = 1 << 20
 SYNCHRONOUS = getattr(os, "O_SYNC", 0) | getattr(os, "O_DSYNC", 0)  # Windows imports this module too
 HIDDEN = ".fuse_hidden"
 """how libfuse names a file that is open and has no other name any more"""
@@ -85,9 +86,13 @@ class Unsynced:
 
     def keep(self, fd: int, start: int, end: int) -> None:
         """Save the durable contents of the pages covering bytes ``start`` to ``end``, before they are overwritten."""
+        if start >= self.size:  # an append overwrites nothing
+            return
         for number in range(start // PAGE, -(-min(end, self.size) // PAGE)):
             if number not in self.pages:
-                self.pages[number] = os.pread(fd, min(PAGE, self.size - number * PAGE), number * PAGE)
+                length = min(PAGE, self.size - number * PAGE)
+                # A page that is missing was a hole when the file was truncated.
+                self.pages[number] = os.pread(fd, length, number * PAGE).ljust(length, b"\0")
 
     def after_sync(self, size: int) -> Unsynced | None:
         """Return what a successful sync leaves unwritten of a file that has this size; None if there is nothing."""
@@ -185,7 +190,8 @@ class Disk:
         written = os.pwrite(fd, data, offset)
         pages = pages_of(offset, written)
         file.dirty.update(pages)
-        file.failed.difference_update(pages)
+        if file.failed:
+            file.failed.difference_update(pages)
         if synchronous and may_sync:
             self.sync(fd, data_only=True)
         return written
@@ -195,11 +201,12 @@ class Disk:
 
     def truncate(self, fd: int, length: int) -> None:
         inode = self._open[fd][0]
-        if inode in self._reserved and length <= os.fstat(fd).st_size:
+        if inode in self._reserved and length <= _size(fd):
             kept = pages_of(0, length)
             self._reserved[inode] = [kept[pages.start : pages.stop] for pages in self._reserved[inode]]
         file = self._unsynced(fd, inode)
-        file.keep(fd, length, file.size)
+        for start, end in _extents(fd, length, file.size):  # a preallocated log is mostly one large hole
+            file.keep(fd, start, end)
         file.writes += 1
         os.ftruncate(fd, length)
         file.dirty = {number for number in file.dirty if number * PAGE < length}
@@ -207,7 +214,7 @@ class Disk:
 
     def allocate(self, fd: int, offset: int, length: int, *, keeps_size: bool = False) -> None:
         """Reserve space, as fallocate does. The real file stays sparse."""
-        if not keeps_size and offset + length > os.fstat(fd).st_size:
+        if not keeps_size and offset + length > _size(fd):
             self.truncate(fd, offset + length)
         self._reserved.setdefault(self._open[fd][0], []).append(pages_of(offset, length))
 
@@ -224,10 +231,11 @@ class Disk:
         inode = self._open[fd][0]
         self.syncs += 1
         file = self._files.pop(inode, None)
-        grown = file is not None and (file.fresh or file.size != os.fstat(fd).st_size)
-        if grown or (not data_only and (file is not None or inode in self._renamed)):
-            self._commit()
-        if file is not None and (rest := file.after_sync(os.fstat(fd).st_size)) is not None:
+        if self._names:
+            grown = file is not None and (file.fresh or file.size != _size(fd))
+            if grown or (not data_only and (file is not None or inode in self._renamed)):
+                self._commit()
+        if file is not None and file.failed and (rest := file.after_sync(_size(fd))) is not None:
             self._files[inode] = rest
         if fd in self._untold:
             self._untold.remove(fd)
@@ -244,6 +252,7 @@ class Disk:
         file = self._files.get(inode)
         if file is None or not file.dirty:
             return False
+        file.keep(fd, max(file.size - 1, 0), file.size)  # appends may have changed the last page
         file.failed |= file.dirty
         file.dirty = set()
         self.has_stale_cache = True
@@ -277,7 +286,7 @@ class Disk:
     def _unsynced(self, fd: int, inode: int) -> Unsynced:
         file = self._files.get(inode)
         if file is None or (self._written_back(file.since) and not file.failed):
-            file = self._files[inode] = Unsynced(os.fstat(fd).st_size, self._now())
+            file = self._files[inode] = Unsynced(_size(fd), self._now())
         return file
 
     def _written_back(self, since: float) -> bool:
@@ -431,19 +440,30 @@ class Disk:
                 lost.lost_writes += self._files[inode].writes if inode in self._files else 0
 
 
-def _data(fd: int, start: int, end: int) -> int:
-    """Count a file's non-zero bytes between offsets ``start`` and ``end``, skipping holes for speed."""
-    found = 0
+def _size(fd: int) -> int:
+    """Return a file's size, faster than fstat does. No read or write here uses the descriptor's position."""
+    return os.lseek(fd, 0, os.SEEK_END)
+
+
+def _extents(fd: int, start: int, end: int) -> Iterator[tuple[int, int]]:
+    """Yield the start and end of each part of a file between these offsets that is not a hole."""
     while start < end:
         try:
             start = os.lseek(fd, start, os.SEEK_DATA)
         except OSError:  # there are no more data
-            break
+            return
         until = min(end, os.lseek(fd, start, os.SEEK_HOLE))
-        while start < until:
-            chunk = os.pread(fd, min(until - start, 1 << 20), start)
+        yield start, until
+        start = until
+
+
+def _data(fd: int, start: int, end: int) -> int:
+    """Count a file's non-zero bytes between offsets ``start`` and ``end``."""
+    found = 0
+    for first, until in _extents(fd, start, end):
+        for at in range(first, until, CHUNK):
+            chunk = os.pread(fd, min(until - at, CHUNK), at)
             found += len(chunk) - chunk.count(0)
-            start += len(chunk) or until
     return found
 
 
@@ -451,7 +471,7 @@ def _lose(path: str, file: Unsynced, draws: Draws | None, lost: Lost) -> None:
     """Discard a file's unsynced changes: completely or, if ``draws`` decide so, partially (a torn write)."""
     fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     try:
-        now = os.fstat(fd).st_size
+        now = _size(fd)
         tear = draws if draws is not None and file.writes and draws.between(0, 1) == 1 else None
         before = lost.lost_bytes
         end = file.size
@@ -461,7 +481,7 @@ def _lose(path: str, file: Unsynced, draws: Draws | None, lost: Lost) -> None:
         lost.lost_bytes += _data(fd, end, now)
         os.ftruncate(fd, end)
         for number, page in sorted(file.pages.items()):
-            if os.pread(fd, len(page), number * PAGE) == page:  # such as the many zeros of a preallocated log
+            if os.pread(fd, len(page), number * PAGE) == page:
                 continue
             for start in range(0, len(page), BLOCK):
                 block = page[start : start + BLOCK]

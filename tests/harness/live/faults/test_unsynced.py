@@ -75,6 +75,27 @@ def test_what_was_reserved_and_not_written_is_no_loss(disk: Disk) -> None:
     assert disk.lose(Fates()).lost_bytes == 4 + 3 + 4
 
 
+def test_a_truncated_sparse_file_gets_its_data_and_holes_back(disk: Disk) -> None:
+    put(disk, "log", b"head", sync=True)
+    put(disk, "log", b"tail", at=1 << 20, sync=True)
+    before = contents(disk)
+    put(disk, "log", b"in a hole", at=1 << 16, flags=os.O_TRUNC)
+    disk.lose(Fates())
+    assert contents(disk) == before
+
+
+def test_a_failed_sync_of_an_append_keeps_the_synced_part_of_its_page(disk: Disk) -> None:
+    put(disk, "log", b"synced", sync=True)
+    fd = disk.open("log", os.O_RDWR)
+    disk.write(fd, b"failed", 6)
+    assert disk.fail_sync(fd)
+    disk.write(fd, b"later", 4096)
+    disk.sync(fd)
+    disk.close(fd)
+    disk.drop_cache()
+    assert contents(disk) == {"log": b"synced".ljust(4096, b"\0") + b"later"}
+
+
 class Clock:
     def __init__(self) -> None:
         self.s = 0.0
