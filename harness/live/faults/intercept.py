@@ -1,6 +1,6 @@
 """Runs an unmodified program, and can hold one of its threads just before a file operation, a log line or a send.
 
-    python -IS intercept.py CONTROL_FD DATA_FOLDER locks|- COMMAND...
+Its arguments are ``CONTROL_FD DATA_FOLDER locks|- COMMAND...``, and ``SCRIPT`` in points.py is its command.
 
 A seccomp filter passes those system calls to this standalone script, which names each one: a *crash point*. It
 reports the point on the socket ``CONTROL_FD``. The thread waits for the answer, while the other threads run on.
@@ -11,6 +11,7 @@ With ``locks``, the calls that lock and map files are points too. ``CACHE_CALLS`
 | `ID POINT` | this script | a thread waits at a point |
 | `go ID` | the harness | let the thread continue |
 | `mute ID` | the harness | let it continue, and stop reporting its point |
+| `rest ID` | the harness | let it continue, and stop naming and reporting all points |
 | `unmute` | the harness | report all points again |
 
 The script is the program's parent, because the kernel may let only an ancestor read its memory. It ends as the
@@ -33,12 +34,12 @@ import threading
 import warnings
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import NoReturn
-
-if __name__ == "__main__":  # -IS leaves only the standard library on the path
-    sys.path.append(os.path.normpath(os.path.join(__file__, "../../../..")))
 
 from splitbrain_io.log_lines import template
+
+TYPE_CHECKING = False  # to import ``typing`` would delay each start of a node
+if TYPE_CHECKING:
+    from typing import NoReturn
 
 CALLS = (
     # name, number on x86-64, number on arm64, verb, position of the descriptor, position of the path
@@ -222,7 +223,10 @@ def receive(listener: int) -> tuple[int, int, int, list[int]]:
 
 def release(listener: int, ident: int) -> None:
     """Let a call continue, unless its thread has died."""
-    _libc.ioctl(listener, ctypes.c_ulong(SEND), RESPONSE.pack(ident, 0, 0, CONTINUE))
+    try:  # noqa: SIM105  ``suppress`` would be a large part of the cost
+        fcntl.ioctl(listener, SEND, RESPONSE.pack(ident, 0, 0, CONTINUE))
+    except OSError:
+        pass
 
 
 def pass_on(data: str, tid: int, number: int, arguments: list[int]) -> None:
@@ -231,7 +235,7 @@ def pass_on(data: str, tid: int, number: int, arguments: list[int]) -> None:
     Without the mount, the directory would be on its parent's file system, so a ``syncfs`` there counts too.
     """
     call = cache_calls_of(os.uname().machine)[number]
-    file = f"/proc/{tid}/fd/{ctypes.c_int(arguments[0]).value}"
+    file = f"/proc/{tid}/fd/{_as_int(arguments[0])}"
     with suppress(OSError):  # the descriptor is bad or belongs to another file system, or the thread has died
         if call == "fadvise64":
             os.removexattr(file, f"{REQUEST}evict.{arguments[1]}.{arguments[2]}")
@@ -250,7 +254,7 @@ def file_of(tid: int, number: int, arguments: list[int]) -> str:
     path = os.fsdecode(_read(tid, arguments[path_at], PATH_BYTES).partition(b"\0")[0])
     if os.path.isabs(path):
         return path
-    fd = AT_FDCWD if fd_at is None else ctypes.c_int(arguments[fd_at]).value
+    fd = AT_FDCWD if fd_at is None else _as_int(arguments[fd_at])
     start = os.readlink(f"/proc/{tid}/cwd" if fd == AT_FDCWD else f"/proc/{tid}/fd/{fd}")
     return os.path.join(start, path) if path else start  # fexecve(3) passes only a descriptor
 
@@ -260,6 +264,11 @@ def _may_share_device(file: str, data: str) -> bool:
         return os.stat(file).st_dev in (os.stat(data).st_dev, os.stat(f"{data}/..").st_dev)
     except PermissionError:  # the process hides its descriptors
         return True
+
+
+def _as_int(argument: int) -> int:
+    """Return the C ``int`` in the lower half of a call's argument."""
+    return (argument + (1 << 31)) % (1 << 32) - (1 << 31)
 
 
 def _checked(result: int) -> int:
@@ -320,6 +329,8 @@ class Namer:
         self._calls = calls_of(os.uname().machine, locks=True)
         self._names: dict[str, str] = {}
         """what descriptors refer to -> its part in the name of a point"""
+        self._points: dict[tuple[int, str], str] = {}
+        """a call's number and what its descriptor refers to -> its point, if nothing else decides that"""
 
     def point(self, tid: int, number: int, arguments: list[int]) -> str:
         """Return the point at which thread ``tid`` waits, or "" if its call is none. Raises OSError."""
@@ -327,13 +338,16 @@ class Namer:
         if call in ("msync", "munmap"):
             name = self._file(_mapped_file(tid, arguments[0]))
             return name and f"{verb} {name}"
-        fd = AT_FDCWD if fd_at is None else ctypes.c_int(arguments[fd_at]).value
+        fd = AT_FDCWD if fd_at is None else _as_int(arguments[fd_at])
         target = os.readlink(f"/proc/{tid}/cwd" if fd == AT_FDCWD else f"/proc/{tid}/fd/{fd}")
+        if (known := self._points.get((number, target))) is not None:
+            return known
         if path_at is not None:
             path = os.fsdecode(_read(tid, arguments[path_at], PATH_BYTES).partition(b"\0")[0])
             name = self._file(os.path.realpath(os.path.join(target, path)))
             return name and f"{verb} {name}"
-        if call in ("write", "writev") and (target == self._log or "log" in os.path.basename(target)):
+        may_log = call in ("write", "writev") and (target == self._log or "log" in os.path.basename(target))
+        if may_log:
             line = _written(tid, call, *arguments[1:3])
             if target == self._log or TIMESTAMPED.match(line):  # otherwise it may be a write-ahead log
                 words = template(line)
@@ -344,9 +358,13 @@ class Namer:
         if target not in self._names:
             if len(self._names) > CACHED_MAX:
                 self._names.clear()
+                self._points.clear()
             self._names[target] = _connection(tid, fd) if is_socket else self._file(target)
         name = self._names[target]
-        return name and f"{'send' if is_socket else verb} {name}"
+        point = name and f"{'send' if is_socket else verb} {name}"
+        if not may_log and verb not in ("lock", "unlock"):
+            self._points[number, target] = point
+        return point
 
     def _file(self, path: str) -> str:
         """Return the path within the data folder, with ``#`` for numbered and random words; "" if it is outside."""
@@ -424,13 +442,14 @@ class Supervisor:
         self._namer = namer
         self._waiting: dict[int, str] = {}
         self._muted: set[str] = set()
+        self._is_resting = False
         self._partial = b""
 
     def serve(self, child: int) -> None:
         """Return when the program has exited, or the harness has gone."""
         _libc.ioctl(self._listener, SET_FLAGS, SYNC_WAKE_UP)  # faster, from Linux 6.6 on
         exited, poll = _checked(_libc.syscall(PIDFD_OPEN, child, 0)), select.poll()
-        for fd in (self._listener, self._control.fileno(), exited):
+        for fd in (self._control.fileno(), self._listener, exited):  # an earlier ``unmute`` must come first
             poll.register(fd, select.POLLIN)
         while True:
             for fd, events in poll.poll():
@@ -450,7 +469,7 @@ class Supervisor:
             release(self._listener, ident)
             return
         try:
-            point = self._namer.point(tid, number, arguments)
+            point = "" if self._is_resting else self._namer.point(tid, number, arguments)
         except (OSError, OverflowError, struct.error):  # the call has bad arguments, or the thread has died
             point = ""
         if point and point not in self._muted:
@@ -466,10 +485,13 @@ class Supervisor:
             word, _, ident = line.partition(b" ")
             if word == b"unmute":
                 self._muted.clear()
+                self._is_resting = False
                 continue
             point = self._waiting.pop(int(ident))
             if word == b"mute":
                 self._muted.add(point)
+            elif word == b"rest":
+                self._is_resting = True
             release(self._listener, int(ident))
         return bool(received)
 
@@ -520,7 +542,7 @@ def main(control_fd: str, data: str, calls: str, *command: str) -> None:
     sys.exit(status)
 
 
-if __name__ == "__main__":
+def run() -> None:
     if sys.argv[1:]:
         main(*sys.argv[1:])
     sys.exit(obstacle() or 0)

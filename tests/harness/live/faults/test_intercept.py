@@ -70,6 +70,23 @@ client.send(b"x"); os.write(server.accept()[0].detach(), b"y"); pair = socket.so
 
 
 @pytest.mark.needs("seccomp")
+def test_no_point_is_reported_between_rest_and_unmute(tmp_path: Path) -> None:
+    own, other = socket.socketpair()
+    program = ["sh", "-c", "mkdir first unseen; echo; read line; mkdir last"]
+    command = [*SCRIPT, str(other.fileno()), tmp_path, "-", *program]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with own, other, subprocess.Popen(command, pass_fds=[other.fileno()], cwd=tmp_path, **pipes) as process:
+        lines = own.makefile()
+        own.sendall(f"rest {lines.readline().split()[0]}\n".encode())
+        process.stdout.readline()
+        own.sendall(b"unmute\n")
+        process.stdin.close()
+        ident, point = lines.readline().strip().split(" ", 1)
+        own.sendall(f"go {ident}\n".encode())
+    assert point == "create last"
+
+
+@pytest.mark.needs("seccomp")
 def test_other_threads_run_on_while_one_is_held(tmp_path: Path) -> None:
     code = """
 held = threading.Thread(target=os.mkdir, args=["never"]); held.start(); held.join(0.2)
