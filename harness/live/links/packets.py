@@ -15,6 +15,7 @@ import os
 import struct
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -148,12 +149,14 @@ class Packets(Wires):
 
     def _route(self, src: str, packet: bytes) -> None:
         dst = self._names.get(packet[TARGET]) if packet[0] >> 4 == IPV4 else None
-        if dst is not None:
-            for link, carried in self.replies.instead((src, dst), packet) or [((src, dst), packet)]:
-                self._carry(self.wire(link), carried)
+        if dst is None:
+            return
+        instead = self.replies.instead((src, dst), packet) if self.replies.losses else None
+        for link, carried in instead or [((src, dst), packet)]:
+            self._carry(self.wire(link), carried)
 
     def _carry(self, wire: Wire, packet: bytes) -> None:
-        now_us = int(asyncio.get_running_loop().time() * US)
+        now_us = int(time.monotonic() * US)
         delay, copies, corrupt = apply_rules(wire, self._latency.draw(wire.stream), len(packet), now_us)
         if corrupt and len(packet) > HEADER:
             packet = damaged(wire, packet, HEADER)
@@ -169,6 +172,8 @@ class Packets(Wires):
         send = self._senders.get(wire.dst)
         if send is None:
             return
-        with suppress(OSError):  # the device's queue is full, and the packet is lost
+        try:
             send(packet)
-            wire.count.delivered += 1
+        except OSError:  # the device's queue is full, and the packet is lost
+            return
+        wire.count.delivered += 1

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
-from typing import NamedTuple
+import math
+import time
+from collections import deque
+from collections.abc import Callable, Iterable
+from heapq import heappop, heappush
+from itertools import count
 
 from harness.planning.random_streams import Stream, Streams
 from nemeses.port import Link, LinkCount, LinkRule
@@ -12,12 +16,58 @@ from nemeses.port import Link, LinkCount, LinkRule
 US = 1_000_000
 
 
+class Delays:
+    """The frames that are under way on all links. One timer delivers all that are due."""
+
+    def __init__(self) -> None:
+        self._heap: list[tuple[float, int]] = []
+        self._deliveries: dict[int, Callable[[], None]] = {}
+        self._numbers = count()
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at = math.inf
+
+    def add(self, seconds: float, deliver: Callable[[], None]) -> int:
+        """Call ``deliver`` after ``seconds``. Return a number for ``hasten``."""
+        due, number = time.monotonic() + seconds, next(self._numbers)
+        self._deliveries[number] = deliver
+        heappush(self._heap, (due, number))
+        if due < self._timer_at:
+            self._set_timer(due)
+        return number
+
+    def __contains__(self, number: int) -> bool:
+        return number in self._deliveries
+
+    def hasten(self, number: int) -> None:
+        """Deliver a frame at the event loop's next turn, unless it has arrived."""
+        if (deliver := self._deliveries.pop(number, None)) is not None:
+            asyncio.get_running_loop().call_soon(deliver)
+
+    def _set_timer(self, due: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer_at = due
+        self._timer = asyncio.get_running_loop().call_at(due, self._deliver_due)
+
+    def _deliver_due(self) -> None:
+        heap, now = self._heap, time.monotonic()
+        try:
+            while heap and heap[0][0] <= now:
+                if (deliver := self._deliveries.pop(heappop(heap)[1], None)) is not None:
+                    deliver()
+        finally:
+            self._timer, self._timer_at = None, math.inf
+            if heap:
+                self._set_timer(heap[0][0])
+
+
 class Wire:
     """One directed link."""
 
-    __slots__ = ("_queued", "busy_until_us", "count", "cuts", "dst", "rules", "src", "stream")
+    __slots__ = ("_delays", "_queued", "busy_until_us", "count", "cuts", "dst", "rules", "src", "stream")
 
-    def __init__(self, src: str, dst: str, stream: Stream) -> None:
+    def __init__(self, src: str, dst: str, stream: Stream, delays: Delays) -> None:
+        self._delays = delays
         self.src = src
         self.dst = dst
         self.stream = stream
@@ -26,8 +76,8 @@ class Wire:
         self.rules: tuple[LinkRule, ...] = ()
         self.busy_until_us = 0
         """under a limited rate: when the last frame that was sent so far will have passed the link"""
-        self._queued: dict[asyncio.TimerHandle, Callable[[], None]] = {}
-        """frames that wait on a throttled link, oldest first: timer -> delivery"""
+        self._queued: deque[int] = deque()
+        """the numbers of the frames that wait on a throttled link, oldest first"""
 
     @property
     def throttled(self) -> bool:
@@ -35,34 +85,24 @@ class Wire:
 
     def delay(self, seconds: float, deliver: Callable[[], None]) -> None:
         """Call ``deliver`` after ``seconds``. ``drain`` may call it sooner."""
-
-        def land() -> None:
-            self._queued.pop(timer, None)
-            deliver()
-
-        timer = asyncio.get_running_loop().call_later(seconds, land)
-        if self.throttled:
-            self._queued[timer] = deliver
+        number = self._delays.add(seconds, deliver)
+        if self.rules and self.throttled:
+            self._queued.append(number)
+            while self._queued[0] not in self._delays:
+                self._queued.popleft()
 
     def drain(self) -> None:
         """Empty the queue of a link that is no longer throttled, so that a healed fault delays nothing.
 
         Unlike in simulation, the queued frames also skip any latency and any delay from other faults.
         """
-        queued, self._queued, self.busy_until_us = self._queued, {}, 0
-        for timer, deliver in queued.items():
-            timer.cancel()
-            asyncio.get_running_loop().call_soon(deliver)
+        queued, self._queued, self.busy_until_us = self._queued, deque(), 0
+        for number in queued:
+            self._delays.hasten(number)
 
 
-class Delivery(NamedTuple):
-    """What a link's rules do to one frame: by how much it is delayed, how many copies arrive, whether it is
-    damaged.
-    """
-
-    delay_us: int
-    copies: int
-    corrupt: bool
+Delivery = tuple[int, int, bool]
+"""what a link's rules do to one frame: its delay in microseconds, how many copies arrive, whether it is damaged"""
 
 
 class Wires:
@@ -75,6 +115,7 @@ class Wires:
         """frames that are delayed and have not arrived yet"""
         self.delivered_bytes = 0
         self._streams = streams
+        self._delays = Delays()
         self._wires: dict[Link, Wire] = {}
         self._handles: dict[int, tuple[list[Wire], LinkRule | None]] = {}
         self._last_handle = 0
@@ -82,7 +123,9 @@ class Wires:
     def wire(self, link: Link) -> Wire:
         found = self._wires.get(link)
         if found is None:
-            found = self._wires[link] = Wire(*link, self._streams.stream("link", ">".join(link)))
+            found = self._wires[link] = Wire(
+                *link, self._streams.stream("link", ">".join(link)), self._delays
+            )
         return found
 
     def cut(self, links: Iterable[Link]) -> int:
@@ -143,7 +186,7 @@ def apply_rules(wire: Wire, delay_us: int, size: int, now_us: int) -> Delivery:
     for rule in wire.rules:
         if rule.loss_ppm and draw.chance(rule.loss_ppm):
             wire.count.altered += 1
-            return Delivery(0, 0, corrupt=False)
+            return 0, 0, False
         extra = rule.delay_us + (draw.below(rule.jitter_us + 1) if rule.jitter_us else 0)
         if rule.reorder_ppm and draw.chance(rule.reorder_ppm):
             extra += 1 + draw.below(max(rule.reorder_us_max, 1))
@@ -158,13 +201,14 @@ def apply_rules(wire: Wire, delay_us: int, size: int, now_us: int) -> Delivery:
         altered = altered or extra > 0
         delay_us += extra
     wire.count.altered += altered
-    return Delivery(delay_us, copies, corrupt)
+    return delay_us, copies, corrupt
 
 
-def arrivals(wire: Wire, delay_us: int, copies: int) -> Iterator[int]:
-    """Yield the delay of each copy of a frame. A duplicate arrives some time after the original."""
-    for copy in range(copies):
-        yield delay_us + wire.stream.below(delay_us + 1) if copy else delay_us
+def arrivals(wire: Wire, delay_us: int, copies: int) -> list[int]:
+    """Return the delay of each copy of a frame. A duplicate arrives some time after the original."""
+    if copies == 1:
+        return [delay_us]
+    return [delay_us + wire.stream.below(delay_us + 1) if copy else delay_us for copy in range(copies)]
 
 
 def damaged(wire: Wire, data: bytes, header: int) -> bytes:

@@ -36,6 +36,20 @@ def test_queued_frames_arrive_in_order_when_the_last_throttle_ends():
     asyncio.run(scene())
 
 
+def test_a_short_delay_does_not_wait_for_a_long_one_on_another_link():
+    async def scene():
+        heard = asyncio.Queue()
+        network = Network(Latency(), Streams(1), lambda _, line: heard.put_nowait(line))
+        for dst, delay_us in (("n1", 600_000_000), ("n2", 200_000), ("n3", 1_000)):
+            network.shape([("n0", dst)], LinkRule(delay_us=delay_us))
+        for dst in ("n1", "n3", "n2"):
+            network.send("n0", dst, dst.encode())
+        assert [await asyncio.wait_for(heard.get(), 30) for _ in range(2)] == [b"n3", b"n2"]
+        assert network.in_flight == 1
+
+    asyncio.run(scene())
+
+
 @pytest.mark.parametrize("delay_us", [0, 200_000])
 def test_queued_tcp_frames_arrive_after_the_handshake_when_a_throttle_ends(delay_us):
     handshake = b"".join(frame(b"hello %d" % number) for number in range(HANDSHAKE_FRAMES))
