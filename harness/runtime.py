@@ -6,8 +6,10 @@ nemesis driver and the recorder are written only once.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Protocol
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from typing import Any, Protocol, TypeVar
+
+T = TypeVar("T")
 
 Believe = Callable[[str, dict[str, Any]], dict[str, Any] | None]
 """gets a node and its answer; returns the answer that the client accepts, or None if it must wait for others"""
@@ -56,4 +58,12 @@ class Runtime(Protocol):
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         """Start a coroutine as a background task. An exception in it aborts the run."""
+        ...
+
+    def spawn_plain(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """A faster ``spawn``, for a coroutine that awaits only this runtime. It may start within this call."""
+        ...
+
+    def run_plain(self, coroutine: Coroutine[Any, Any, T]) -> Awaitable[T]:
+        """Return a faster way to await a coroutine that awaits only this runtime."""
         ...

@@ -5,13 +5,17 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable, Container, Coroutine, Iterable, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Sequence
+from typing import Any, TypeVar
 
 import msgspec
 
+from harness.eager import Eager, Handover
+from harness.live.deadlines import Deadlines
 from harness.runtime import Believe, Mailbox
 from workloads.port import CallTimeoutError
+
+T = TypeVar("T")
 
 _encode = msgspec.json.Encoder().encode
 
@@ -29,45 +33,62 @@ def line(src: str, dest: str, body: Any) -> bytes:
     return _encode(Message(src, dest, body)) + b"\n"
 
 
-class _Pending(NamedTuple):
+class _Pending(msgspec.Struct):
     """A request that waits for its reply."""
 
     nodes: Sequence[str]
-    reply: asyncio.Future[dict[str, Any]]
+    reply: Handover[dict[str, Any] | None]
+    """gets None if the request times out"""
     believe: Believe
 
 
 class LiveMailbox:
-    def __init__(self) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
         self._items: deque[Any] = deque()
-        self._waiting: asyncio.Future[None] | None = None
+        self._waiting: Handover[None] | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at_ns: int | None = None
+        """The timer stays set after an item arrives, because the next wait often has the same deadline."""
 
     def put(self, item: Any) -> None:
         self._items.append(item)
-        if self._waiting is not None and not self._waiting.done():
-            self._waiting.set_result(None)
+        if self._waiting is not None:
+            self._waiting.give(None)
 
     def __len__(self) -> int:
         return len(self._items)
 
-    async def take(self, seconds: float | None) -> Any:
-        """Wait for the next item; None if ``seconds`` pass first."""
-        if not self._items:
-            loop = asyncio.get_running_loop()
-            waiting = self._waiting = loop.create_future()
-            timer = None if seconds is None else loop.call_later(max(seconds, 0), _wake, waiting)
+    async def take(self, deadline_ns: int | None) -> Any:
+        """Wait for the next item; None if the monotonic clock reaches the deadline first."""
+        if self._items:
+            await asyncio.sleep(0)  # a reader that causes its own items must not block the event loop
+        else:
+            if deadline_ns != self._timer_at_ns:
+                self._set_timer(deadline_ns)
+            self._waiting = Handover(loop=self._loop)
             try:
-                await waiting
+                await self._waiting
             finally:
                 self._waiting = None
-                if timer is not None:
-                    timer.cancel()
         return self._items.popleft() if self._items else None
 
+    def _set_timer(self, deadline_ns: int | None) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        self._timer_at_ns = deadline_ns
+        if deadline_ns is not None:
+            self._timer = self._loop.call_at(deadline_ns / 1e9, self._expire)
 
-def _wake(waiting: asyncio.Future[None]) -> None:
-    if not waiting.done():
-        waiting.set_result(None)
+    def _expire(self) -> None:
+        self._timer = self._timer_at_ns = None
+        if self._waiting is not None:
+            self._waiting.give(None)
+
+
+def _time_out(reply: Handover[dict[str, Any] | None]) -> None:
+    reply.set_result(None)
 
 
 class LiveRuntime:
@@ -77,7 +98,8 @@ class LiveRuntime:
         self._post = post
         self._loop = asyncio.get_running_loop()
         self._waiting: dict[tuple[str, int], _Pending] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._deadlines = Deadlines(self._loop)
+        self._tasks: set[asyncio.Future[None]] = set()
         self.failed: asyncio.Future[None] = self._loop.create_future()
         """a future that gets the first exception of a spawned coroutine"""
         self.origin_ns = 0
@@ -122,23 +144,18 @@ class LiveRuntime:
         timeout_ns: int,
         believe: Believe,
     ) -> dict[str, Any]:
-        reply: asyncio.Future[dict[str, Any]] = self._loop.create_future()
-        asked = self._waiting[client, msg_id] = _Pending(nodes, reply, believe)
-        timer = self._loop.call_later(timeout_ns / 1e9, reply.cancel)
-        for node in nodes:
-            self._post(client, node, line(client, node, {**body, "msg_id": msg_id}))
+        asked = self._waiting[client, msg_id] = _Pending(nodes, Handover(loop=self._loop), believe)
+        self._deadlines.add(asked.reply, timeout_ns / 1e9, _time_out)
         try:
-            return await reply
-        except asyncio.CancelledError:
-            if not reply.cancelled() or _cancelling():
-                raise
-            raise CallTimeoutError(
-                f"{', '.join(nodes)} did not respond within {timeout_ns / 1e9:g} s"
-            ) from None
+            for node in nodes:
+                self._post(client, node, line(client, node, {**body, "msg_id": msg_id}))
+            reply = await asked.reply
         finally:
-            timer.cancel()
             if self._waiting.get((client, msg_id)) is asked:
                 del self._waiting[client, msg_id]
+        if reply is None:
+            raise CallTimeoutError(f"{', '.join(nodes)} did not respond within {timeout_ns / 1e9:g} s")
+        return reply
 
     def refuse(self, node: str, body: dict[str, Any], *, but: Container[str]) -> None:
         """Complete the pending requests addressed only to ``node`` with the error reply ``body``.
@@ -170,26 +187,34 @@ class LiveRuntime:
             return False
         believed = asked.believe(node, body)
         if believed is not None:
-            asked.reply.set_result(believed)
+            asked.reply.give(believed)
         return True
 
     def mailbox(self) -> LiveMailbox:
-        return LiveMailbox()
+        return LiveMailbox(self._loop)
 
     async def receive(self, mailbox: Mailbox, deadline_ns: int | None) -> Any:
         assert isinstance(mailbox, LiveMailbox)
-        return await mailbox.take(None if deadline_ns is None else (deadline_ns - self.now()) / 1e9)
+        return await mailbox.take(None if deadline_ns is None else self.origin_ns + deadline_ns)
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         task = self._loop.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._ended)
 
+    def spawn_plain(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        task = Eager(self._loop, coroutine, self._ended)
+        if not task.done():
+            self._tasks.add(task)
+
+    def run_plain(self, coroutine: Coroutine[Any, Any, T]) -> Awaitable[T]:
+        return Eager(self._loop, coroutine)
+
     async def cancel(self) -> None:
         """Cancel all spawned coroutines and wait for their end."""
         await cancel_all(self._tasks)
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _ended(self, task: asyncio.Future[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None and not self.failed.done():
             self.failed.set_exception(error)
@@ -201,8 +226,3 @@ async def cancel_all(tasks: Iterable[asyncio.Future[Any]]) -> None:
     for task in ending:
         task.cancel()
     await asyncio.gather(*ending, return_exceptions=True)
-
-
-def _cancelling() -> bool:
-    task = asyncio.current_task()
-    return task is not None and task.cancelling() > 0

@@ -170,7 +170,7 @@ class Caller:
         msg_id, request = self._msg_id, dict(body)
         if self._sign is not None:
             request = self._sign(self._client, msg_id, request)
-        answers = ReplyQuorum(self._answers, signed=self._signs_replies)
+        believe = self._new_believe()
         sessions = self._sessions and body.get("type") not in self._sessionless
         attempt_ns = self._timeout_ns // 4 if sessions else self._timeout_ns
         deadline = runtime.now() + self._timeout_ns
@@ -188,7 +188,6 @@ class Caller:
             patience = min(attempt_ns, deadline - runtime.now())
             try:
                 asked = self._nodes if self._answers > 1 else self._nodes[at : at + 1]
-                believe = answers.believe if self._answers > 1 else self._accept_reply
                 reply = await runtime.ask_all(self._client, asked, request, msg_id, patience, believe)
             except CallTimeoutError:
                 unknown, outstanding = True, self._answers == 1
@@ -226,6 +225,12 @@ class Caller:
                 await runtime.sleep_until(resume)
             pause = min(2 * pause, 8 * self._pause_ns)
             at = (at + 1) % len(self._nodes)
+
+    def _new_believe(self) -> Believe:
+        """Return what decides which reply to a new request is accepted."""
+        if self._answers > 1:
+            return ReplyQuorum(self._answers, signed=self._signs_replies).believe
+        return self._accept_reply
 
     async def _late_reply(self, request: dict[str, Any], msg_id: int, wait_ns: int) -> dict[str, Any] | None:
         """Wait for the reply to an attempt that has timed out, without sending anything."""

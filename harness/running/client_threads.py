@@ -6,6 +6,7 @@ thread gets a new process id: the old id plus ``concurrency``.
 
 from __future__ import annotations
 
+from bisect import insort
 from collections.abc import Callable, Container
 from functools import partial
 
@@ -22,6 +23,8 @@ from workloads.port import CallError, CallTimeoutError, Client, Workload
 POLL_NS = 1_000_000
 """how long to wait before a pending generator is asked again, if no operation completes"""
 TXN = "txn"
+BUILT_IN = "workloads."
+"""how the modules of the built-in workloads begin. Other clients may use all of asyncio"""
 PROMPT_DRAWS = 8
 """how many operations ``prompt`` draws from the generator in search of a read, or of one that is not"""
 
@@ -54,12 +57,15 @@ class Interpreter:
         self._processes = {t: t for t in self._threads}
         self._callers: dict[int, Caller] = {}
         self._clients: dict[int, Client] = {}
+        self._is_plain = False
+        """whether the clients are known to await only their requests"""
         self._stream = stream
         self._asked = self._asked_before = 0
         self._done = runtime.mailbox()
         self._generator: Gen | None = None
         """the state of the generator while ``run`` waits"""
-        self._busy: set[int] = set()
+        self._free = list(self._threads)
+        """the threads without an open operation, in order"""
         self.on_write: Callable[[str], None] | None = None
         """called with the node of each acknowledged operation that is not a read"""
 
@@ -67,15 +73,17 @@ class Interpreter:
         """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
         state.
         """
+        return await self._runtime.run_plain(self._run(generator))
+
+    async def _run(self, generator: Gen) -> Gen:
         runtime = self._runtime
         self._asked_before = self._asked
-        busy = self._busy
         while True:
             now = runtime.now()
-            context = self._context(now, busy)
+            context = self._context(now)
             asked = generator.op(context)
             if asked is None:
-                if not busy:
+                if len(self._free) == len(self._threads):
                     return generator
                 deadline = None
             else:
@@ -86,24 +94,25 @@ class Interpreter:
                 elif op.time > now:
                     deadline = op.time
                 else:
-                    generator = after.update(context, self._begin(op, now, busy))
+                    generator = after.update(context, self._begin(op, now, may_start=True))
                     continue
             self._generator = generator
             completed = await runtime.receive(self._done, deadline)
             generator, self._generator = self._generator, None
             if completed is not None:
                 thread, completion = completed
-                busy.discard(thread)
+                if thread not in self._free:
+                    insort(self._free, thread)
                 if completion.type == "info":
                     self._processes[thread] = completion.process + len(self._threads)
-                generator = generator.update(self._context(runtime.now(), busy), completion)
+                generator = generator.update(self._context(runtime.now()), completion)
 
     def prompt(self, node: str, read: bool, stream: Stream | None = None) -> bool:
         """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
         time. Return whether it did. With ``stream``, the operation is drawn from that, and clients are reused.
         """
         generator, now = self._generator, self._runtime.now()
-        context = self._context(now, self._busy)
+        context = self._context(now)
         context.stream = stream or self._stream
         own = self.threads_of((node,))
         context.free = tuple(thread for thread in context.free if thread in own)
@@ -115,7 +124,7 @@ class Interpreter:
             if op is PENDING or op.type != "invoke":
                 break
             if self._is_read(op) == read or not (self._workload.reads or op.f == TXN):
-                self._generator = after.update(context, self._begin(op, now, self._busy))
+                self._generator = after.update(context, self._begin(op, now, may_start=False))
                 self.wake()
                 return True
         return False
@@ -134,32 +143,36 @@ class Interpreter:
         """Return the clients whose usual node is one of ``nodes``."""
         return [thread for thread in self._threads if self._nodes[thread % len(self._nodes)] in nodes]
 
-    def _context(self, now: int, busy: set[int]) -> Context:
-        free = tuple([t for t in self._threads if t not in busy]) if busy else self._threads
-        return Context(now, self._threads, free, self._processes, self._stream, self._asked_before)
+    def _context(self, now: int) -> Context:
+        return Context(
+            now, self._threads, tuple(self._free), self._processes, self._stream, self._asked_before
+        )
 
-    def _begin(self, op: Op, now: int, busy: set[int]) -> Op:
+    def _begin(self, op: Op, now: int, *, may_start: bool) -> Op:
         """Record an invocation and start executing it. An ``info`` op is only an annotation: it is recorded, not
-        executed.
+        executed. With ``may_start``, the execution may begin, and even end, within this call.
         """
         op.time = now
         if op.type == "info":
             return self._recorder.record(op)
         assert isinstance(op.process, int)
         thread = op.process % len(self._threads)
-        busy.add(thread)
+        if thread in self._free:
+            self._free.remove(thread)
         self._asked += 1
         if not op.node and self._nodes:  # drivers choose their own nodes
             op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
-        self._runtime.spawn(self._perform(op, thread))
+        spawn = self._runtime.spawn_plain if may_start and self._is_plain else self._runtime.spawn
+        spawn(self._perform(op, thread))
         return op
 
     async def _perform(self, op: Op, thread: int) -> None:
         """Make one operation's request and record its completion the moment it is known."""
         assert isinstance(op.process, int)
         if thread not in self._clients:
-            self._clients[thread] = self._workload.client()
+            client = self._clients[thread] = self._workload.client()
+            self._is_plain = type(client).__module__.startswith(BUILT_IN)
         if op.process not in self._callers:
             self._callers.pop(op.process - len(self._threads), None)
             self._callers[op.process] = self._caller_of(op.process)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from checkers.history import NEMESIS, Op, encode
 
-FLUSH_GAP_NS = 2_000_000
+FLUSH_GAP_NS = 100_000_000
 """Under load, the least time between two flushes. A flush of every line would slow the clients down."""
 
 

@@ -22,6 +22,8 @@ from harness.systems.port import UNAVAILABLE, UNSERVED
 
 REJECTIONS = 5
 """clients follow once followers have rejected this many operations of one kind, and served none"""
+LOOK_GAP_NS = 100_000_000
+"""While no leader is known, completions cause a look for one only this often, as that reads the traces."""
 
 
 class LeaderRouting:
@@ -33,6 +35,7 @@ class LeaderRouting:
         self._rejected: Counter[str] = Counter()
         self._served: set[str] = set()
         self._following = self._final = False
+        self._look_at_ns = 0
         self._away: Collection[str] = ()
         self._at: dict[int, str] = {}
         """client -> its node, if it has moved"""
@@ -57,11 +60,17 @@ class LeaderRouting:
             self._leaving.add(thread)
         else:
             self._leaving.discard(thread)
-        if self._following or self._leader() in (None, op.node):
+        is_news = op.f not in self._served and (op.type == "ok" or code == UNAVAILABLE)
+        if self._following or not is_news or op.time < self._look_at_ns:
+            return
+        leader = self._leader()
+        if leader is None:
+            self._look_at_ns = op.time + LOOK_GAP_NS
+        if leader in (None, op.node):
             return
         if op.type == "ok":
             self._served.add(op.f)
-        elif code == UNAVAILABLE and op.f not in self._served:
+        else:
             self._rejected[op.f] += 1
             self._following = self._rejected[op.f] >= REJECTIONS
 

@@ -299,6 +299,11 @@ class SimCluster:
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         self.tasks.spawn(coroutine)
 
+    spawn_plain = spawn
+
+    def run_plain(self, coroutine: Coroutine[Any, Any, Any]) -> Coroutine[Any, Any, Any]:
+        return coroutine
+
     async def call(
         self, client: str, node: str, body: dict[str, Any], msg_id: int, timeout_ns: int
     ) -> dict[str, Any]:

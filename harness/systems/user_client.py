@@ -17,10 +17,11 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from contextvars import Context
-from functools import partial
+from functools import cached_property, partial
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
+from harness.eager import Handover
 from harness.systems.optional_names import is_placeholder
 from harness.systems.port import (
     ASKING,
@@ -35,6 +36,8 @@ from harness.systems.port import (
 )
 
 T = TypeVar("T")
+Outcome = tuple[Any, Exception | None]
+"""what a call has returned, and what it has raised"""
 
 THREADS = 64
 """The maximum number of concurrent requests to one member."""
@@ -64,36 +67,33 @@ NULLABLE_REPLIES = ("read", "dequeue", "claim")
 async def run_in_thread(call: Callable[[], T]) -> T:
     """Run ``call`` in a daemon thread, and return its result or raise its exception."""
     loop = asyncio.get_running_loop()
-    done: asyncio.Future[T] = loop.create_future()
+    done: Handover[Outcome] = Handover()
 
     def work() -> None:
-        settle = _outcome(call, done)
+        outcome = _outcome(call)
         with suppress(RuntimeError):  # the event loop is already closed
-            loop.call_soon_threadsafe(settle)
+            loop.call_soon_threadsafe(done.give, outcome)
 
     threading.Thread(target=work, daemon=True).start()
-    return await done
+    result: T
+    result, error = await done
+    if error is not None:
+        raise error
+    return result
 
 
-def _outcome(call: Callable[[], T], done: asyncio.Future[T]) -> Callable[[], None]:
-    """Run ``call``, and return the function with which the event loop passes its result or exception to ``done``."""
+def _outcome(call: Callable[..., Any], *arguments: Any) -> Outcome:
+    """Run ``call``, and turn any exception into one that a coroutine can raise."""
     try:
-        put = partial(done.set_result, call())
-    except StopIteration as e:  # a future rejects it
-        error = RuntimeError("it raised StopIteration").with_traceback(e.__traceback__)
-        put = partial(done.set_exception, error)
+        return call(*arguments), None
+    except StopIteration as e:
+        return None, RuntimeError("it raised StopIteration").with_traceback(e.__traceback__)
     except Exception as e:  # noqa: BLE001  the caller that waits raises it
-        put = partial(done.set_exception, e)
+        return None, e
     except SystemExit as e:
-        put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
+        return None, RuntimeError(f"it called exit({e.code!r})")
     except BaseException as e:  # noqa: BLE001  such as the CancelledError of an asynchronous driver
-        put = partial(done.set_exception, UnknownError(f"{type(e).__name__}: {e}"))
-
-    def settle() -> None:
-        if not done.cancelled():
-            put()
-
-    return settle
+        return None, UnknownError(f"{type(e).__name__}: {e}")
 
 
 class NoClient:
@@ -173,24 +173,44 @@ def _share_one_cpu(*, is_busy: bool) -> None:
         os.sched_setaffinity(0, [cpus[process % len(cpus)]] if is_busy else cpus)
 
 
-class _Completions:
-    """Passes results from threads to the event loop. One wake-up of the loop serves all results that are waiting."""
+class _Exchange:
+    """Passes jobs to threads, and their results back to the event loop, in batches.
+
+    A switch between threads costs more than the rest of a request. So one wake-up of the loop serves all results that
+    are waiting, and the jobs that these cause wake their threads only after that.
+    """
 
     def __init__(self) -> None:
-        self._waiting: deque[Callable[[], None]] = deque()
+        self.loop = asyncio.get_running_loop()
+        self._results: deque[Callable[[], None]] = deque()
         self._is_announced = False
+        self._held: list[tuple[_Worker, Callable[[], None]]] | None = None
+        """the jobs that wait for the end of a batch; None between batches"""
 
-    def put(self, loop: asyncio.AbstractEventLoop, deliver: Callable[[], None]) -> None:
-        self._waiting.append(deliver)
+    def submit(self, worker: _Worker, job: Callable[[], None]) -> None:
+        if self._held is None:
+            worker.submit(job)
+        else:
+            self._held.append((worker, job))
+
+    def put(self, deliver: Callable[[], None]) -> None:
+        """Have the event loop call ``deliver``. Any thread may call this."""
+        self._results.append(deliver)
         if not self._is_announced:
             self._is_announced = True
             with suppress(RuntimeError):  # the event loop is already closed
-                loop.call_soon_threadsafe(self._deliver)
+                self.loop.call_soon_threadsafe(self._deliver)
 
     def _deliver(self) -> None:
         self._is_announced = False  # first, so that a result that arrives meanwhile is announced again
-        while self._waiting:
-            self._waiting.popleft()()
+        held = self._held = []
+        try:
+            while self._results:
+                self._results.popleft()()
+        finally:
+            self._held = None
+            for worker, job in held:
+                worker.submit(job)
 
 
 class ThreadedClient:
@@ -218,32 +238,39 @@ class ThreadedClient:
         self._idle: defaultdict[str | None, list[_Worker]] = defaultdict(list)
         """owner -> its idle workers. Those under None serve the requests without an owner"""
         self._slots = asyncio.Semaphore(THREADS)
-        self._completions = _Completions()
         self._is_closed = False
 
+    @cached_property
+    def _exchange(self) -> _Exchange:
+        return _Exchange()
+
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
+        exchange = self._exchange
         await self._slots.acquire()
         owner = ASKING.get() if getattr(self._make, "alone", False) else body.get("owner")
         idle = self._idle[owner]
         worker = idle.pop() if idle else _Worker(self._open_client, self._unknown_errors)
-        loop = asyncio.get_running_loop()
-        done: asyncio.Future[dict[str, Any]] = loop.create_future()
+        done: Handover[Outcome] = Handover(loop=exchange.loop)
 
-        def finish(settle: Callable[[], None]) -> None:
+        def finish(outcome: Outcome) -> None:
             self._slots.release()
             self._return_to_pool(worker, owner)
-            settle()
+            done.give(outcome)
 
         def ask() -> None:
-            settle = _outcome(partial(worker.invoke, body), done)
+            outcome = _outcome(worker.invoke, body)
             if self._is_closed:  # the event loop may be gone, and then ``finish`` is never called
                 worker.close()
                 worker.stop()
             # This comes last, because the worker may then be idle, and ``close`` must find its thread running.
-            self._completions.put(loop, partial(finish, settle))
+            exchange.put(partial(finish, outcome))
 
-        worker.submit(ask)
-        return await done
+        exchange.submit(worker, ask)
+        result: dict[str, Any]
+        result, error = await done
+        if error is not None:
+            raise error
+        return result
 
     def _return_to_pool(self, worker: _Worker, owner: str | None) -> None:
         if worker.is_open and not self._is_closed:
@@ -271,9 +298,8 @@ class ThreadedClient:
         await asyncio.gather(*map(self._close, workers), return_exceptions=True)
 
     async def _close(self, worker: _Worker) -> None:
-        loop = asyncio.get_running_loop()
-        done: asyncio.Future[None] = loop.create_future()
-        worker.submit(lambda: self._completions.put(loop, _outcome(worker.close, done)))
+        done: Handover[Outcome] = Handover()
+        worker.submit(lambda: self._exchange.put(partial(done.give, _outcome(worker.close))))
         worker.stop()
         await done
 

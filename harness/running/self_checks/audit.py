@@ -47,9 +47,7 @@ class Attempts:
         self._wire = wire
         self._latest: dict[str, int] = {}
         self._open: set[str] = set()
-
-    def now(self) -> int:
-        return self._wire.now()
+        self.now = wire.now
 
     async def sleep_until(self, time_ns: int) -> None:
         await self._wire.sleep_until(time_ns)
