@@ -27,8 +27,10 @@ from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
 from workloads.crowded_keys import anticipating
-from workloads.generators import Context, Emission, Gen, map_ops, on_threads, script, stagger
+from workloads.generators import PENDING, Context, Emission, Gen, map_ops, on_threads, script, stagger
+from workloads.generators.base import mark
 from workloads.generators.bursts import bursts
+from workloads.generators.timing import spacing
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
 PAUSE_S = 0.25
@@ -53,6 +55,31 @@ class IdleTimeout(msgspec.Struct, frozen=True):
     def update(self, ctx: Context, op: Op) -> Gen:
         since = op.time if op.type == "ok" else self.since
         return IdleTimeout(self.limit, since, self.gen.update(ctx, op))
+
+
+class Paced(msgspec.Struct, frozen=True):
+    """As ``stagger``, but draws an operation only when it is due, instead of again after each event.
+
+    Until then it answers with a mark in the future, which the interpreter discards. So the generators around it must
+    not look into operations, and ``Interpreter.prompt`` gets none.
+    """
+
+    gap_ns: int
+    gen: Gen
+    next_ns: int = 0
+
+    def op(self, ctx: Context) -> Emission:
+        if ctx.time < self.next_ns:
+            return mark(self.next_ns, "wake"), self
+        answer = self.gen.op(ctx)
+        if answer is None:
+            return None
+        op, after = answer
+        next_ns = self.next_ns if op is PENDING else op.time + spacing(self.gap_ns, ctx.stream)
+        return op, Paced(self.gap_ns, after, next_ns)
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        return Paced(self.gap_ns, self.gen.update(ctx, op), self.next_ns)
 
 
 class Round(msgspec.Struct, frozen=True):
@@ -164,7 +191,9 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     gap_ns, burst = int(SECOND / spec.rate), BURST.of(spec)
     gen = subject.workload.generator(subject.workload_options)
     gen = gen if spec.simulated else anticipating(gen)
-    return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
+    if burst > 1:
+        return bursts(burst, burst * gap_ns, gen)
+    return stagger(gap_ns, gen) if spec.simulated or spec.drivers else Paced(gap_ns, gen)
 
 
 def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen:

@@ -72,6 +72,8 @@ def seen(reply: Mapping[str, Any]) -> KeyState:
 
 
 class EtcdClient:
+    needs_no_task = True
+
     def __init__(self, place: Place) -> None:
         self._http = Http(*place.endpoint(CLIENT_PORT))
         self._serializable = place.config.get("serializable", False)

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from harness.systems.connections import Connections
+from harness.systems.connections import Connections, IncompleteError
 from harness.systems.port import TXN_CONFLICT, UNAVAILABLE, RefusedError
 
 CLIENT_ERROR = 4
@@ -63,19 +63,7 @@ class Http:
             f"POST {path} HTTP/1.1\r\nHost: {self._host}\r\nContent-Type: application/json\r\n"
             f"Content-Length: {len(data)}\r\n\r\n"
         )
-        async with self._connections.one() as (reader, writer):
-            writer.write(head.encode() + data)
-            lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").lower().split("\r\n")
-            status = int(lines[0][len("http/1.1 ") :][:3])
-            headers = dict(line.split(": ", 1) for line in lines[1:] if ": " in line)
-            if headers.get("transfer-encoding") == "chunked":
-                content = b""
-                while size := int(await reader.readline(), 16):
-                    content += (await reader.readexactly(size + 2))[:-2]
-                while await reader.readline() != b"\r\n":
-                    pass  # skip the HTTP trailer fields
-            else:
-                content = await reader.readexactly(int(headers["content-length"]))
+        status, content = await self._connections.exchange(head.encode() + data, _response)
         try:
             reply = msgspec.json.decode(content, type=dict[str, Any])
         except msgspec.MsgspecError:
@@ -86,3 +74,38 @@ class Http:
 
     def close(self) -> None:
         self._connections.close()
+
+
+def _response(data: bytes) -> tuple[int, bytes]:
+    """Return the status and content of a response. Raises IncompleteError, ValueError."""
+    head, at = _until(data, 0, b"\r\n\r\n")
+    lines = head.decode("latin-1").lower().split("\r\n")
+    status = int(lines[0][len("http/1.1 ") :][:3])
+    headers = dict(line.split(": ", 1) for line in lines[1:] if ": " in line)
+    if headers.get("transfer-encoding") == "chunked":
+        return status, _unchunked(data, at)
+    end = at + int(headers["content-length"])
+    if end > len(data):
+        raise IncompleteError
+    return status, data[at:end]
+
+
+def _unchunked(data: bytes, at: int) -> bytes:
+    chunks = []
+    line, at = _until(data, at, b"\r\n")
+    while size := int(line, 16):
+        if size < 0:
+            raise ValueError(f"invalid size of a chunk: {size}")
+        chunks.append(data[at : at + size])
+        line, at = _until(data, at + size + 2, b"\r\n")
+    while line:  # skip the trailer fields
+        line, at = _until(data, at, b"\r\n")
+    return b"".join(chunks)
+
+
+def _until(data: bytes, at: int, separator: bytes) -> tuple[bytes, int]:
+    """Return the data from ``at`` up to the separator, and the position after that."""
+    end = data.find(separator, at)
+    if end < 0:
+        raise IncompleteError
+    return data[at:end], end + len(separator)

@@ -51,6 +51,8 @@ def text(value: Any) -> str:
 
 
 class RedisClient:
+    needs_no_task = True
+
     def __init__(self, place: Place) -> None:
         self.sentinel = Resp(*place.endpoint(SENTINEL_PORT))
         self.servers = {at: Resp(*place.endpoint(PORT, name)) for name, at in place.addresses.items()}

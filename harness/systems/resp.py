@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Awaitable
 from typing import Any
 
-from harness.systems.connections import Connections
+from harness.systems.connections import Connections, IncompleteError
 from harness.systems.port import UnknownError
-
-CHUNK = 1 << 20
 
 
 class RespError(Exception):
     """An error reply. Its first word is the kind of error."""
-
-
-class _IncompleteError(Exception):
-    """The rest of a reply has yet to arrive."""
 
 
 class Resp:
@@ -41,16 +35,10 @@ class Resp:
         found: list[Any] = _raise_on_error(replies)[-1]
         return _raise_on_error(found)
 
-    async def _exchange(self, commands: list[tuple[str | int, ...]]) -> list[Any]:
+    def _exchange(self, commands: list[tuple[str | int, ...]]) -> Awaitable[list[Any]]:
         """Send the commands as a pipeline and return their replies. Error replies are returned, not raised."""
-        async with self._connections.one() as (reader, writer):
-            writer.write(b"".join(map(encode, commands)))
-            received = b""
-            while chunk := await reader.read(CHUNK):
-                received += chunk
-                with suppress(_IncompleteError):
-                    return _replies(received, 0, len(commands))[0]
-            raise EOFError("the server closed the connection")
+        request = b"".join(map(encode, commands))
+        return self._connections.exchange(request, lambda data: _replies(data, 0, len(commands))[0])
 
     def close(self) -> None:
         self._connections.close()
@@ -65,7 +53,7 @@ def _raise_on_error(replies: list[Any]) -> list[Any]:
 
 
 def encode(words: tuple[str | int, ...]) -> bytes:
-    parts = [f"*{len(words)}\r\n".encode()]
+    parts = [b"*%d\r\n" % len(words)]
     for word in words:
         data = str(word).encode()
         parts.append(b"$%d\r\n%s\r\n" % (len(data), data))
@@ -81,7 +69,7 @@ def _replies(data: bytes, at: int, count: int) -> tuple[list[Any], int]:
     for _ in range(count):
         end = data.find(b"\r\n", at)
         if end < 0:
-            raise _IncompleteError
+            raise IncompleteError
         kind, rest = data[at : at + 1], data[at + 1 : end]
         at = end + 2
         if kind == b"+":
@@ -101,5 +89,5 @@ def _replies(data: bytes, at: int, count: int) -> tuple[list[Any], int]:
         else:
             raise ValueError(f"invalid Redis reply: {(kind + rest)[:40]!r}")
     if at > len(data):
-        raise _IncompleteError
+        raise IncompleteError
     return replies, at

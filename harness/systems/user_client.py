@@ -223,6 +223,8 @@ class ThreadedClient:
     is true, each workload client gets its own object.
     """
 
+    needs_no_task = True
+
     def __init__(
         self,
         make: Callable[[], Any],

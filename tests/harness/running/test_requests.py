@@ -8,10 +8,14 @@ import pytest
 
 from harness.errors import UsageError
 from harness.planning.plan import make_plan
+from harness.planning.random_streams import Stream
 from harness.planning.spec import SECOND, RunSpec
 from harness.running import requests
+from harness.running.requests import Paced
 from harness.running.run import execute
 from harness.systems.redis import Redis
+from workloads import register
+from workloads.generators import Context, map_ops
 from workloads.port import CallError
 
 
@@ -73,3 +77,19 @@ def test_a_rejected_set_up_names_the_node_that_rejected_it() -> None:
     cluster.nodes = ("n0", "n1")
     with pytest.raises(UsageError, match=r"^n1 responded to `add` with error 10"):
         asyncio.run(requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
+
+
+def test_a_paced_generator_keeps_its_rate_and_draws_each_operation_once():
+    drawn = []
+    operations = map_ops(lambda op: drawn.append(op) or op, register.generator({}))
+    paced = Paced(1000, operations)
+    context = Context(0, (0,), (0,), {0: 0}, Stream(1))
+    for _ in range(2000):
+        op, after = paced.op(context)
+        if op.time > context.time:
+            context.time = op.time
+            op, after = paced.op(context)
+        assert (op.type, op.time) == ("invoke", context.time)
+        paced = after.update(context, op)
+    assert len(drawn) == 2000
+    assert context.time / len(drawn) == pytest.approx(1000, rel=0.1)

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from harness.eager import Eager
 from harness.systems import redis
 from harness.systems.etcd import execute
 from harness.systems.http import Http, HttpError
@@ -77,6 +78,38 @@ def test_commands_outside_the_transaction_that_was_not_begun_may_have_been_execu
 )
 def test_replies_over_http_are_read(head: bytes) -> None:
     assert against(head, lambda port: Http(HOST, port).post("/", {})) == {"a": 1}
+
+
+@pytest.mark.parametrize("has_task", [True, False])
+@pytest.mark.parametrize(
+    "reply",
+    [
+        b'HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n{"a":1}',
+        b'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n{"a"\r\n3\r\n:1}\r\n0\r\nX: y\r\n\r\n',
+    ],
+)
+def test_replies_may_arrive_in_pieces_on_one_connection(reply: bytes, *, has_task: bool) -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        servers[0].close()  # a second connection would be refused
+        for answer in (reply, reply, reply[:-1]):
+            await reader.readuntil(b"{}")
+            for byte in answer:
+                writer.write(bytes([byte]))
+                await asyncio.sleep(0)
+        writer.close()
+
+    async def ask(http: Http) -> None:
+        assert [await http.post("/", {}) for _ in range(2)] == 2 * [{"a": 1}]
+        with pytest.raises(EOFError):
+            await http.post("/", {})
+
+    async def whole() -> None:
+        servers.append(await asyncio.start_server(serve, HOST, 0))
+        asking = ask(Http(HOST, servers[0].sockets[0].getsockname()[1]))
+        await (asking if has_task else Eager(asyncio.get_running_loop(), asking))
+
+    servers: list[asyncio.Server] = []
+    asyncio.run(whole())
 
 
 def test_another_status_is_an_error_with_its_body() -> None:
