@@ -15,7 +15,7 @@ from harness.planning.environment import Cluster
 from harness.planning.random_streams import Stream, Streams
 from harness.running.failed_requests import failed_during
 from harness.running.online_checking import Watch
-from harness.running.out_of_reach import was_out_of_reach
+from harness.running.out_of_reach import shares_counters, was_out_of_reach
 from harness.running.point_crashes import Applied, PointCrashes
 from harness.running.point_holds import PointHolds
 from harness.running.point_sweep import Sweep, Sweeping
@@ -325,7 +325,7 @@ class NemesisDriver:
             evidence = {**evidence, "bit": False}
         if not self.has_clients and self._recorder.requests == requests:
             evidence = not_felt(evidence, TOO_LATE)
-        elif not family.evidence:
+        elif not family.evidence or shares_counters(self._recorder.faults, start, healing_ns):
             evidence = {**evidence, "observable": False}
         phase = KEPT if fault.permanent else "stop"
         value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}

@@ -1,4 +1,4 @@
-"""Finds the faults that no node could feel because of other faults, although their evidence does not show it.
+"""Finds the faults whose evidence other faults have made false or ambiguous.
 
 A clock is shifted even while its node is paused, and a node's lies are counted whichever fault asked for them.
 """
@@ -18,6 +18,20 @@ def was_out_of_reach(fault_ops: Sequence[Op], start: Op, until: int) -> bool:
     others = [other for other in faults(fault_ops) if _hides(other, start)]
     targets = start.value["targets"]
     return bool(targets) and all(_is_away(node, others, start.time, until) for node in targets)
+
+
+def shares_counters(fault_ops: Sequence[Op], start: Op, until: int) -> bool:
+    """Return whether another fault may have caused the evidence of the one that lasted from ``start`` to ``until``.
+
+    A disk counts its errors and delays, and a link its altered messages, whichever fault asked for them.
+    """
+    if start.f not in ("disk", "link"):
+        return False
+    alike = [one for one in faults(fault_ops) if one.family == start.f and one.start not in (None, start)]
+    overlapping = [one for one in alike if one.since < until and (one.stop is None or one.until > start.time)]
+    if start.f == "link":  # any two nodes have a link in common
+        return bool(overlapping)
+    return any(node in one.targets for one in overlapping for node in start.value["targets"])
 
 
 def _hides(other: Fault, start: Op) -> bool:

@@ -76,7 +76,8 @@ async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator
         await linger(fault, port, since)
         after = await port.observe()
         nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
-        running = [n for n in chosen.nodes if before[n].up or after[n].incarnation > before[n].incarnation]
+        # A node that was down at both ends may have crashed at its start, before it read any clock.
+        running = [n for n in chosen.nodes if before[n].up or after[n].up or nodes[n].get("read")]
         shifted = [n for n in running if _moved(nodes[n], offset_ns=offset_ns, rate_ppm=rate_ppm)]
         effect.evidence = {"nodes": nodes, "bit": any(nodes[n].get("read", True) for n in shifted)}
         if shifted and not effect.evidence["bit"]:

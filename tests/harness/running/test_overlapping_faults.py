@@ -113,6 +113,18 @@ def test_a_fault_after_the_last_request_does_not_count(tmp_path: Path, start_ms:
     assert mentions(fault.idle, "--time-limit") == (verdict == "unknown")
 
 
+@pytest.mark.parametrize(("start_ms", "is_observable"), [(1000, False), (1500, True)])
+@pytest.mark.parametrize(("family", "shape"), [("disk", "slow"), ("link", "delay")])
+def test_faults_that_share_a_counter_are_labelled_only_if_they_overlap(
+    tmp_path: Path, family: str, shape: str, start_ms: int, is_observable: bool
+) -> None:
+    jitter = {"jitter_us": 0} if family == "link" else {}
+    pair = (on_n1(family, at, at + 1000, shape, delay_us=30_000, **jitter) for at in (500, start_ms))
+    simulate(tmp_path, *pair)
+    found = faults(read_history(tmp_path / "history.jsonl"))
+    assert [one.is_observable for one in found] == [is_observable] * 2
+
+
 def test_listed_faults_extend_a_time_limit_that_is_not_stated() -> None:
     late = {
         "faults": [{"start_ms": 12_000, "stop_ms": 16_000, "family": "kill", "shape": "one", "target": "one"}]

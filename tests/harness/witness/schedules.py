@@ -64,6 +64,8 @@ OVERLAPS = (
     "kill n0 1-3; burst n0 2-2.5",
     "kill n0 1-4; delay n0 2-3",
     "corrupt n0 1-2; withhold n0 1-2",
+    "full n0 0.5-2.5; fast n0 1.5-4.5; failed-sync n0 2-5",
+    "full n0 2-3.5; slow-disk n0 2-3.5; slow-disk n0 3-4",
     "partition n0 6-7",
 )
 """schedules that every sample begins with"""
