@@ -35,6 +35,11 @@ ROOT = Path(__file__).resolve().parents[1]
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
 KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
+LAUNCHER = """#!{python}
+import runpy, sys
+sys.path[0] = {root!r}
+runpy.run_module("splitbrain", run_name="__main__")
+"""
 
 
 @dataclass(frozen=True)
@@ -108,12 +113,20 @@ def python(clone: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True, check=False)
 
 
-def run_gate(request: PullRequest, clone: Path, **options: object) -> subprocess.CompletedProcess[str]:
+def run_gate(
+    request: PullRequest, clone: Path, splitbrain: Path, **options: object
+) -> subprocess.CompletedProcess[str]:
+    """Gate the change in ``clone``. A library is gated by the checkout ``splitbrain``."""
     flags = [f"--{name}={value}" for name, value in options.items() if value is not None]
-    if request.project:
+    if not request.project:
+        return python(clone, "-m", "splitbrain", "gate", "--base=HEAD", f"--system={request.system}", *flags)
+    with tempfile.TemporaryDirectory() as programs:
+        program = Path(programs, "splitbrain")
+        program.write_text(LAUNCHER.format(python=sys.executable, root=str(splitbrain)))
+        program.chmod(0o755)
+        variables = {**os.environ, "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}"}
         command = ["sh", "ci/gate.sh", *flags]
-        return subprocess.run(command, cwd=clone, capture_output=True, text=True, check=False)
-    return python(clone, "-m", "splitbrain", "gate", "--base=HEAD", f"--system={request.system}", *flags)
+        return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True, check=False)
 
 
 def gated(request: PullRequest, seed: int, original: Path, given: argparse.Namespace) -> Result:
@@ -129,7 +142,9 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
             return Result("error")
         store = (given.store or clone / "store").resolve() / f"{request.path.stem}-{seed}"
         began = time.monotonic()
-        done = run_gate(request, clone, minutes=given.minutes, seed=seed, jobs=given.jobs, store=store)
+        done = run_gate(
+            request, clone, original, minutes=given.minutes, seed=seed, jobs=given.jobs, store=store
+        )
         if done.returncode not in OUTCOMES:
             print(f"{request.path.stem}: {done.stderr.strip()}", flush=True)
             return Result("error")

@@ -1,0 +1,2 @@
+# Installs etcd (Apache-2.0) from Debian. This project has only the script that starts it.
+apt-get install -qq --no-install-recommends etcd-server >/dev/null
