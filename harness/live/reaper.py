@@ -17,6 +17,7 @@ import os
 import signal
 import subprocess
 import sys
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 STATE, PARENT, GROUP, START_TIME = 0, 1, 2, 19
@@ -67,28 +68,21 @@ def all_processes() -> list[int]:
         return []
 
 
-def started_since(leader: int) -> dict[int, list[str]]:
-    """Return ``stat_of`` each process that is no older than ``leader``, which includes all that it can have begun."""
-    began = int(start_time(leader) or 0)
-    stats = ((pid, stat_of(pid)) for pid in all_processes())
-    return {pid: fields for pid, fields in stats if fields and int(fields[START_TIME]) >= began}
-
-
 def kill_group(leader: int) -> None:
     """Kill a process group, if it still exists. Windows has no groups, so there only the leader is killed."""
     with suppress(OSError):
         os.killpg(leader, signal.SIGKILL) if hasattr(os, "killpg") else os.kill(leader, signal.SIGTERM)
 
 
-def end_strays(mark: str, network: str = "") -> set[int]:
+def end_strays(mark: str, network: str = "", among: Callable[[], Iterable[int]] = all_processes) -> set[int]:
     """Kill processes left behind by a dead node, and return their pids.
 
     These are processes with ``mark`` in their environment, and those in the network namespace ``network`` (as
-    named in /proc) that do not descend from this process.
+    named in /proc) that do not descend from this process. ``among`` returns the processes to examine.
     """
     killed: set[int] = set()
     for _ in range(ROUNDS):
-        found = [pid for pid in all_processes() if is_stray(pid, mark, network)]
+        found = [pid for pid in among() if is_stray(pid, mark, network)]
         killed.update(found)
         for pid in found:
             with suppress(OSError):

@@ -66,10 +66,13 @@ class Meter:
     """A context manager that samples a run's processes. ``use`` has the result after the block.
 
     They are this process, those that refer to a path containing ``mark`` (daemons and containers), and the
-    descendants of both.
+    descendants of both. Without ``has_containers``, only orphans are searched for that path, which is much cheaper
+    on a busy machine.
     """
 
-    def __init__(self, mark: str) -> None:
+    def __init__(self, mark: str, *, has_containers: bool = True) -> None:
+        self._adopters = None if has_containers else {1, *(one.pid for one in psutil.Process().parents())}
+        """the processes that may become the parent of a daemon; None: any process may be the run's"""
         self.use = Use(0.0, 0.0, 0)
         self._mark = mark.encode()
         self._is_ours = {os.getpid(): True}
@@ -145,7 +148,9 @@ class Meter:
     def _belongs(self, pid: int) -> bool:
         if pid not in self._is_ours:
             parent = int(_stat(pid)[PARENT])
-            self._is_ours[pid] = (parent > 1 and self._belongs(parent)) or self._is_marked(pid)
+            is_child = parent > 1 and self._belongs(parent)
+            may_be_marked = self._adopters is None or parent in self._adopters
+            self._is_ours[pid] = is_child or (may_be_marked and self._is_marked(pid))
         return self._is_ours[pid]
 
     def _is_marked(self, pid: int) -> bool:

@@ -170,7 +170,9 @@ class Recording:
         self._elections, self._tally = Elections(planned.roles), Tally()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
-        self._meter = None if spec.simulated or folder is None else Meter(mark_of(folder))
+        self._meter: Meter | None = None
+        if folder is not None and not spec.simulated:
+            self._meter = Meter(mark_of(folder), has_containers=spec.env != "process")
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
 

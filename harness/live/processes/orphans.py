@@ -12,11 +12,10 @@ import ctypes
 import os
 import signal
 import time
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 
-from harness.live.reaper import GROUP, PARENT, start_time, started_since, state
+from harness.live.reaper import start_time, state
 
 PR_SET_CHILD_SUBREAPER = 36
 POLL_S = 0.002
@@ -52,21 +51,6 @@ class Orphans:
         for pid in pids:
             if started := start_time(pid):
                 self._started[pid] = started
-
-    def add_family(self, leader: int) -> None:
-        """Add the descendants of ``leader``, and the other members of its process group."""
-        children: defaultdict[int, list[int]] = defaultdict(list)
-        family = {leader}
-        for pid, stat in started_since(leader).items():
-            children[int(stat[PARENT])].append(pid)
-            if int(stat[GROUP]) == leader:
-                family.add(pid)
-        unvisited = list(family)
-        while unvisited:
-            found = children.pop(unvisited.pop(), [])
-            family.update(found)
-            unvisited += found
-        self.add(family - {leader})
 
     def kill(self) -> None:
         for pid in self._remaining():

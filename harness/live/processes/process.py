@@ -24,8 +24,9 @@ from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.footprint import Start
 from harness.live.members.program import Program
+from harness.live.processes.family import Family
 from harness.live.processes.orphans import Orphans, adopting
-from harness.live.processes.running_files import family_of, launched_files, running_files
+from harness.live.processes.running_files import launched_files, running_files
 from harness.live.reaper import Reaper, end_strays, state
 from harness.live.third_party.sockets import unread_connections
 from harness.live.third_party.versioned_program import VersionedProgram
@@ -163,6 +164,7 @@ class ProcessRunner(LocalRunner):
         self._pidfd = -1
         self._is_killed = False
         """whether all processes of the latest start have got SIGKILL"""
+        self._family = Family(self._mark, self._network)
         self._orphans = Orphans()
         if not program.is_ours:
             reaper.mark(self._mark)
@@ -176,13 +178,15 @@ class ProcessRunner(LocalRunner):
         return None if self._process is None else self._process.pid
 
     def note_files(self) -> None:
-        if self._start is None or not self.up:
+        if self._start is not None and self.up:
+            self._note_files_of(self._family.find(self.pid))
+
+    def _note_files_of(self, family: set[int]) -> None:
+        if self._start is None:
             return
-        family = family_of(self.pid, self._mark, self._network)
-        if self._points is not None:
-            family.discard(self.pid)  # it is intercept.py
         for pid in family:
-            self._start.paths.update(running_files(pid))
+            if self._points is None or pid != self.pid:  # which would be intercept.py
+                self._start.paths.update(running_files(pid))
 
     async def syncs(self) -> int | None:
         return None if self._disk is None else await self._disk.syncs()
@@ -312,7 +316,6 @@ class ProcessRunner(LocalRunner):
             return
         with adopting():
             self._find_family()
-            self.note_files()
             self._signal(signal.SIGTERM)
             await self._kill_after_grace()
             await self._orphans.reap()
@@ -322,15 +325,17 @@ class ProcessRunner(LocalRunner):
         return not self.program.is_ours or self._points is not None  # an intercepted program is a child
 
     def _find_family(self) -> None:
+        """Note the processes that must end with the node, and the files that they run."""
         if self._may_have_children:
-            self._orphans.add_family(self.pid)
+            family = self._family.find(self.pid)
+            self._orphans.add(family - {self.pid})
+            self._note_files_of(family)
 
     def _kill_all(self) -> None:
         # Stop a node only if necessary: strace exits with an error if SIGKILL arrives while it handles a stop.
         if self._may_have_children:
             self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
         self._find_family()
-        self.note_files()
         self._signal(signal.SIGKILL)
         self._is_killed = True
         self._orphans.kill()
@@ -348,7 +353,7 @@ class ProcessRunner(LocalRunner):
         status = self._process.wait()
         self._reaper.forget(self.pid)
         if not self.program.is_ours:
-            self._orphans.add(end_strays(self._mark, self._network))
+            self._orphans.add(end_strays(self._mark, self._network, partial(self._family.find, self.pid)))
         self._report_exit(status)
 
     def _release(self) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.live.reaper import GROUP, PARENT, is_stray, read_proc, start_time, started_since
+from harness.live.reaper import read_proc
 
 SEPARATORS = re.compile(r"""[\s=:,;&|()<>'"]+""")
 """what surrounds a path inside an argument, as in ``--config=FILE``, a class path or a shell command"""
@@ -38,18 +38,6 @@ def running_files(pid: int) -> set[str]:
         words = os.fsdecode(read_proc(pid, "cmdline")).split("\0")
         paths.update(_named(words, str(Path(f"/proc/{pid}/cwd").readlink())))
     return paths
-
-
-def family_of(leader: int, mark: str, network: str) -> set[int]:
-    """Return a node's first process, its group, its daemons (see ``end_strays``) and all their descendants."""
-    if not start_time(leader):
-        return set()
-    stats = started_since(leader)
-    parents = {pid: int(stat[PARENT]) for pid, stat in stats.items()}
-    family = {pid for pid in parents if int(stats[pid][GROUP]) == leader or is_stray(pid, mark, network)}
-    while children := {pid for pid, parent in parents.items() if parent in family} - family:
-        family |= children
-    return family
 
 
 def _named(command: Sequence[str], directory: str) -> Iterator[str]:

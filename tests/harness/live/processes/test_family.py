@@ -1,0 +1,39 @@
+"""Finding a node's processes, without examining those of other clusters again and again."""
+
+import os
+import signal
+import subprocess
+from contextlib import ExitStack
+
+from harness.live.processes import family
+from harness.live.processes.family import Family
+
+MARK = "SPLITBRAIN_DATA"
+
+
+def started(stack, script, data):
+    """Start a shell in its own session. Return its pid, and that of the process which the script prints."""
+    variables = {**os.environ, MARK: data}
+    shell = subprocess.Popen(
+        ["sh", "-c", f"{script}; read _"],
+        env=variables,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        start_new_session=True,
+    )
+    stack.enter_context(shell)
+    pid = int(shell.stdout.readline())
+    stack.callback(os.kill, pid, signal.SIGKILL)
+    return shell.pid, pid
+
+
+def test_a_daemon_is_found_and_another_nodes_process_is_examined_once(tmp_path, monkeypatch):
+    processes, examined, stat_of = Family(f"{MARK}={tmp_path}", ""), [], family.stat_of
+    monkeypatch.setattr(family, "stat_of", lambda pid: examined.append(pid) or stat_of(pid))
+    with ExitStack() as stack:
+        leader, daemon = started(stack, "(setsid sh -c 'echo $$; exec sleep 60' &)", str(tmp_path))
+        _, stranger = started(stack, "sleep 60 & echo $!", f"{tmp_path}-other")
+        for _ in range(3):
+            assert {leader, daemon} <= processes.find(leader) - {stranger}
+            assert stranger not in processes.find(leader)
+    assert examined.count(stranger) == 1
