@@ -30,9 +30,11 @@ UNLIMITED_RATE = 1e6
 CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
 """the shares of the machine's CPUs and available memory that the clusters may use together"""
 PER_CORE, USUAL_NODES = 4, 3
-"""the most clusters for each CPU, however little they use, because starts and restarts come in bursts. It is
-proportionally fewer for clusters of more than the usual nodes
+"""The most clusters for each CPU at first, because a single cluster says little about what runs use. It is
+proportionally fewer for clusters of more than the usual nodes.
 """
+GROWTH, PER_CORE_MAX = 2, 16
+"""Each run that ends allows this many more clusters, up to this many for each CPU: their starts come in bursts."""
 LEAST_SHARE, FEWEST = 0.25, 2
 """If other work leaves no CPU idle, a machine still runs this share of its clusters, and two of those that fit."""
 BUSY = 3.0
@@ -40,9 +42,13 @@ BUSY = 3.0
 STARVED_MARGIN = 2
 """a second of starvation may prolong an outage by this many seconds"""
 RECENT = 8
-"""the number of clusters follows the use of this many recent runs"""
-GAP_S = (0.5, 5.0)
+"""the number of clusters follows the verdicts of this many recent runs"""
+RECENT_USES = 24
+"""and the use of this many, which differ much in their rates"""
+GAP_S = (0.1, 5.0)
 """the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
+FIRST_GAP_S = 0.5
+"""that time, if the use of runs is not known"""
 
 
 def most_clusters(spec: RunSpec, sut: SystemUnderTest | None = None) -> int:
@@ -140,10 +146,12 @@ class SideBySide:
         self._stated = clusters
         self._most = self._allowed = most
         self._start_s = start_s
-        self._per_core = PER_CORE * USUAL_NODES / max(nodes, USUAL_NODES)
+        self._weight = max(nodes, USUAL_NODES) / USUAL_NODES
+        self._measured = 0
+        """how many runs have ended with a known use"""
         self._available = None if use is None or use.idle is None else use.idle + use.load
         """the CPUs that other work left for the clusters during the latest run"""
-        self._uses = deque([use] if use is not None else [], RECENT)
+        self._uses = deque([use] if use is not None else [], RECENT_USES)
         self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
         """name of a job -> whether another cluster ran at the same time"""
@@ -159,12 +167,12 @@ class SideBySide:
     def limit(self) -> int:
         if self._stated is not None or not self._uses:
             return min(self._most, self._stated or 1)
-        load = fmean(use.load for use in self._uses)
         memory_mb = max(1, *(use.memory_mb for use in self._uses))
+        allowed = min(PER_CORE * self._cores + GROWTH * self._measured, PER_CORE_MAX * self._cores)
         fitting = min(
-            round(CPU_SHARE * self._cores / max(load, 0.001)),
+            round(CPU_SHARE * self._cores / max(self._load, 0.001)),
             int(MEMORY_SHARE * self._memory_mb / memory_mb),
-            int(self._per_core * self._cores),
+            int(allowed / self._weight),
         )
         share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
         if self._available is not None and self._available < CPU_SHARE * self._cores:
@@ -172,6 +180,11 @@ class SideBySide:
         clusters = max(1, math.ceil(share * fitting))
         wasted = clusters * sum(self._spoiled) // RECENT
         return min(self._most, max(1, clusters - wasted) * self.machines)
+
+    @property
+    def _load(self) -> float:
+        """The CPUs that one cluster uses. A long run counts for more, because it keeps its place for longer."""
+        return sum(use.cpu_s for use in self._uses) / max(0.001, sum(use.elapsed_s for use in self._uses))
 
     def count(self, *, spoiled: bool) -> None:
         """Note whether sharing the CPUs has cost a run its verdict.
@@ -216,17 +229,27 @@ class SideBySide:
             self._saturating.add(name)
         if self._saturating:
             self._beside_saturating.update(self._running)
-        cpu_s = self._uses[-1].cpu_s / cores() if self._uses else 0.0
-        gap_s = max(min(max(cpu_s, GAP_S[0]), GAP_S[1]), self._start_s / cores())
-        self._next_start = time.monotonic() + wait_s + gap_s / self.machines
+        self._next_start = time.monotonic() + wait_s + self._gap_s() / self.machines
         return wait_s
+
+    def _gap_s(self) -> float:
+        """Return how long the machine may be busy with a start, which needs no more CPU time than a whole run."""
+        shortest_s, longest_s = GAP_S
+        if not self._uses:
+            return max(min(FIRST_GAP_S, longest_s), self._start_s / cores())
+        cpu_s = fmean(use.cpu_s for use in self._uses)
+        busy_s = min(cpu_s, self._start_s or longest_s * cores())
+        return max(shortest_s, busy_s / cores())
 
     def end(self, name: str, use: Use | None = None) -> bool:
         """Note that a cluster has ended, and return whether another one ran at the same time."""
         if use is not None and self._stated is None:
             self._uses.append(use)
+            self._measured += 1
             if use.idle is not None and name not in self._beside_saturating:
-                self._available = use.idle + use.load * math.ceil(max(1, len(self._running)) / self.machines)
+                self._available = use.idle + self._load * math.ceil(
+                    max(1, len(self._running)) / self.machines
+                )
         self._saturating.discard(name)
         self._beside_saturating.discard(name)
         return self._running.pop(name, False)

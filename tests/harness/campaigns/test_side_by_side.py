@@ -89,7 +89,7 @@ def test_the_number_follows_from_cpu_and_memory(
     assert clusters.limit == 1
 
 
-@pytest.mark.parametrize(("is_saturating", "limit"), [(True, 16), (False, 4)])
+@pytest.mark.parametrize(("is_saturating", "limit"), [(True, 18), (False, 5)])
 def test_only_other_work_makes_the_machine_count_as_busy(
     monkeypatch: pytest.MonkeyPatch, is_saturating: bool, limit: int
 ) -> None:
@@ -103,6 +103,25 @@ def test_only_other_work_makes_the_machine_count_as_busy(
     clusters.end("light", Use(10, 0.1, 100, idle=0.0))
     assert clusters.limit == limit
     assert not clusters.is_saturated
+
+
+def test_light_clusters_grow_in_number_as_their_runs_end(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.free_memory_mb", lambda: 8000)
+    light = Use(20, 0.2, 10)
+    clusters, limits = SideBySide(None, light), []
+    for _ in range(20):
+        limits.append(clusters.limit)
+        clusters.end("run", light)
+    assert limits == sorted(limits)
+    assert (limits[0], limits[-1]) == (8, 32)
+
+
+def test_a_start_that_mostly_waits_does_not_delay_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.time.monotonic", lambda: 100.0)
+    clusters = SideBySide(None, Use(60, 2, 10), start_s=40.0)
+    assert [clusters.begin(name) for name in "abc"] == [0.0, 1.0, 2.0]
 
 
 def test_large_clusters_are_fewer(monkeypatch: pytest.MonkeyPatch) -> None:
