@@ -11,6 +11,10 @@ from nemeses.steps import CUE, Branch, Step
 Milliseconds: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000)]
 Target: TypeAlias = str | tuple[str, ...]
 """a way to choose nodes (nemeses/targets.py), or their names"""
+DISK_EVENT = "splitbrain_disk"
+"""The kind of a trigger that waits for a third-party node's data directory, which the harness sees through FUSE."""
+DISK_ERROR, RENAME = {"event": "error"}, {"event": "rename"}
+"""its data if a write or a sync has failed, and if a file was renamed"""
 
 
 class Trigger(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -41,7 +45,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     "unfired" if no event occurs. It is healed at ``stop_ms`` or ``hold_ms`` after injection, whichever is later.
 
     If the event is the cue of a step (nemeses/steps.py), it is healed at the earlier of these times, and the target
-    ``one`` is the step's node.
+    ``one`` is the step's node. After a ``DISK_EVENT``, that target is the node whose disk it was.
 
     A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
 

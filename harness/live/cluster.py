@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from functools import partial
 from typing import Any, Protocol
@@ -16,6 +16,7 @@ from harness.errors import UsageError
 from harness.live import settings
 from harness.live.costs import CostMeter
 from harness.live.errors import OutOfReachError, StartError
+from harness.live.faults import disk_events
 from harness.live.faults.cables import Cables
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
@@ -175,6 +176,8 @@ class LiveCluster(LiveRuntime):
         self.files = FileChanges(self.folders.values())
         self.files.on("trace-", self._follower.poll)
         self.files.on(LOG_FILE, self._date_logs)
+        self._disk_events = disk_events.DiskEventReader(self.folders, hear)
+        self.files.on(disk_events.FILE, self._disk_events.poll)
         self._control_id = 0
         self._restarting: set[str] = set()
         """the nodes that have crashed, and that an operator will restart"""
@@ -252,6 +255,7 @@ class LiveCluster(LiveRuntime):
                 self.note(name, "silent", {"received": member.unanswered}, member.spoke_ns)
         await asyncio.gather(*(member.close() for member in self._members.values()))
         self._follower.close()
+        self._disk_events.close()
         for operator in self._operators:
             await operator.close()
 
@@ -472,6 +476,10 @@ class LiveCluster(LiveRuntime):
 
     def leader(self) -> str | None:
         return self._follower.leader() if self.traced else None
+
+    def is_settled(self, gone: Container[str]) -> bool:
+        present = [name for name in self.members if name not in gone]
+        return all(map(self.serving, present)) and self._follower.is_settled(present)
 
     async def cut(self, links: Iterable[Link]) -> int:
         return await self._link_faults.cut(links)

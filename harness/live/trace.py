@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -70,6 +70,8 @@ class Follower:
         self._roles = roles
         self._tails: dict[str, Tail] = {}
         self._leading: dict[str, int] = {}
+        self._states: dict[str, dict[str, dict[str, Any]]] = {}
+        """node -> kind -> the data of the latest such event of its present process"""
         self.panicked: dict[str, str] = {}
         """node -> ``cause``, if its latest process wrote a ``panic`` event itself"""
         self._members: dict[str, dict[str, Any]] = {}
@@ -80,6 +82,7 @@ class Follower:
         self.ended(node)
         self.panicked.pop(node, None)
         self._tails[node] = Tail(path)
+        self._states[node] = {}
 
     def ended(self, node: str) -> None:
         """Read the rest of a dead node's trace, and stop considering it leader."""
@@ -98,6 +101,17 @@ class Follower:
         self.poll()
         return max(self._leading, key=self._leading.__getitem__, default=None)
 
+    def is_settled(self, nodes: Sequence[str]) -> bool:
+        """Return whether the nodes are ready and, if they have roles, all know theirs and exactly one leads."""
+        self.poll()
+        states = [self._states.get(node, {}) for node in nodes]
+        if not all(state.get("ready", {}).get("ready", True) for state in states):
+            return False
+        roles = [state.get("role", {}).get("role", "unknown") for state in states]
+        if all("role" not in state for state in states):
+            return True
+        return "unknown" not in roles and sum(node in self._leading for node in nodes) == 1
+
     def voters(self, node: str) -> tuple[str, ...]:
         """Return the voters as a node last reported them."""
         self.poll()
@@ -109,6 +123,7 @@ class Follower:
 
     def _read(self, node: str, tail: Tail) -> None:
         for line in tail.read():
+            self._states[node][line.kind] = line.data
             if line.kind == "role":
                 self._leading.pop(node, None)
                 if self._roles.leads(line.data):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import cast
+from collections.abc import Container
+from typing import Protocol, cast
 
 from checkers.faults import away
 from checkers.faults import faults as recorded_faults
@@ -14,10 +15,15 @@ from harness.running.client_threads import Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
 from harness.running.nemesis_driver import AwaitedWrite
 from harness.running.online_checking import Until
-from harness.running.recovery_wait import await_allowance, write_patience_ns
+from harness.running.recovery_wait import await_allowance, is_written, write_patience_ns
 from harness.running.self_checks.ledger import Ledger
 from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit
+
+
+class Probed(Protocol):
+    def is_settled(self, gone: Container[str]) -> bool:
+        """Return whether all nodes but those that are ``gone`` are ready, and at most one of them leads."""
 
 
 class Ending:
@@ -27,6 +33,8 @@ class Ending:
         self._planned = planned
         self._cluster = cluster
         self._ledger = ledger
+        self.quiet_until_ns = 0
+        """when the whole quiet period is over, even if the run did not wait for that"""
 
     def limited(self, main: Gen) -> Gen:
         """Return the operations of ``main`` up to the end of the main phase."""
@@ -40,8 +48,20 @@ class Ending:
         return away(recorded_faults(self._ledger.faults))
 
     async def rest(self) -> None:
-        """Wait for the quiet period to pass."""
-        await self._rest_for(quiet_s(self._planned))
+        """Wait for the quiet period to pass. Its part beyond ``spec.quiet`` is only for a system that is not well."""
+        planned, cluster = self._planned, self._cluster
+        self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
+        if planned.sut.is_probed and not planned.sut.is_application and "settle_s" not in planned.sut.stated:
+            await self._rest_for(planned.spec.quiet)
+            if self._is_well():
+                return
+        await cluster.rest_until(self.quiet_until_ns)
+
+    def _is_well(self) -> bool:
+        """Return whether a write has succeeded since the last fault, and the nodes report nothing unsettled."""
+        reads = self._planned.workload.reads
+        has_served = any(is_written(op, reads) for op in self._ledger.since_last_fault)
+        return has_served and cast("Probed", self._cluster).is_settled(self.gone())
 
     async def await_recovery(self, gone: frozenset[str]) -> None:
         """Give a system whose requests still fail the rest of its allowance."""

@@ -25,7 +25,7 @@ from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points
 from nemeses.family import LIFE, NEW_LEADER, REACHABLE, Family, not_felt
-from nemeses.fault import Fault, Trigger
+from nemeses.fault import DISK_EVENT, Fault, Trigger
 from nemeses.overlap import Claims, FaultView
 from nemeses.phrases import duration, listing
 from nemeses.port import FaultPort
@@ -357,12 +357,13 @@ class NemesisDriver:
         # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
         # middle, its handler would keep running after its death.
         await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
+        if fault.target == "one" and (fault.cue or trigger.kind == DISK_EVENT):
+            fault = msgspec.structs.replace(fault, target=(fired,))
         if not fault.cue:
             return fault
         now_ms = (self._runtime.now() - self._origin_ns) // MS
         stop_ms = min(fault.stop_ms, now_ms + trigger.hold_ms)
-        target = (fired,) if fault.target == "one" else fault.target
-        return msgspec.structs.replace(fault, start_ms=now_ms, stop_ms=stop_ms, target=target, trigger=None)
+        return msgspec.structs.replace(fault, start_ms=now_ms, stop_ms=stop_ms, trigger=None)
 
     def _note(self, fault: Fault, value: dict[str, Any]) -> Op:
         return self._recorder.nemesis(self._runtime.now(), fault.family, value)

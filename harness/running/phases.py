@@ -137,6 +137,11 @@ class _Run:
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 
+    @property
+    def _is_decided(self) -> bool:
+        """Whether the run has failed already, so that it need not wait in real time to prove an outage."""
+        return self._guard.over() and not self._planned.spec.simulated
+
     async def start(self, *, start_nodes: bool) -> bool:
         """Start the nodes and set up the workload. Return False if a defect of the system made the setup fail."""
         planned = self._planned
@@ -213,7 +218,8 @@ class _Run:
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()
         await _await_detection(planned, cluster, away(recorded_faults(self._ledger.faults)))
-        if self._calls is None:  # the final calls of drivers are repeated for the allowance
+        # The final calls of drivers are repeated for the allowance.
+        if self._calls is None and not self._is_decided:
             await self._ending.await_recovery(gone)
         if self._is_polled and not spec.operations:
             await requests.settle(planned, cluster, self._interpreter, gone)
@@ -230,8 +236,12 @@ class _Run:
             await self._interpreter.run(requests.final(planned, cluster, gone))
         if not (spec.operations or spec.drivers):
             unready = self._triggers.unready
-            await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
-            await repeat_lagging_reads(planned, cluster, self._ledger, self._interpreter, gone)
+            if not self._is_decided:
+                await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
+            quiet_until_ns = self._ending.quiet_until_ns
+            await repeat_lagging_reads(
+                planned, cluster, self._ledger, self._interpreter, gone, quiet_until_ns
+            )
         await self._functions.finish(None if self._calls is None else self._calls.final)
         self._is_over = True
         await cluster.refresh()

@@ -117,12 +117,20 @@ async def repeat_failed_reads(
 
 
 async def repeat_lagging_reads(
-    planned: Plan, runtime: Runtime, ledger: Ledger, interpreter: Interpreter, gone: Collection[str]
+    planned: Plan,
+    runtime: Runtime,
+    ledger: Ledger,
+    interpreter: Interpreter,
+    gone: Collection[str],
+    quiet_until_ns: int = 0,
 ) -> None:
-    """Repeat the final reads, at growing intervals for up to ``agree_s``, while they lack acknowledged writes."""
+    """Repeat the final reads at growing intervals while they lack acknowledged writes.
+
+    That goes on for up to ``agree_s``, counted from the end of the quiet period at the earliest.
+    """
     if planned.workload.final is None:
         return
-    deadline = runtime.now() + int(agree_s(planned) * SECOND)
+    deadline = max(runtime.now(), quiet_until_ns) + int(agree_s(planned) * SECOND)
     pause = int(requests.PAUSE_S * SECOND)
     while runtime.now() < deadline and any(_lags(planned, ledger, name) for name in planned.checkers):
         await runtime.sleep_until(min(deadline, runtime.now() + pause))

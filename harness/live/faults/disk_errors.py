@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import time
+from collections.abc import Callable
 from threading import Event
 
 import msgspec
@@ -37,9 +38,12 @@ class FaultyDisk:
     copy-on-write file system does. Failed syncs are ``SYNC_GAP_S`` apart, so that a node may go on as if nothing had
     happened, and may also recover. If the syncs of its recovery failed too, it could only serve what it found in the
     cache, and no system could be correct.
+
+    ``on_error`` is called for each write or sync that fails.
     """
 
-    def __init__(self, disk: Disk) -> None:
+    def __init__(self, disk: Disk, on_error: Callable[[], None] = lambda: None) -> None:
+        self._on_error = on_error
         self.trouble = DiskTrouble()
         self._disk = disk
         self._counts = DiskCounts()
@@ -114,6 +118,7 @@ class FaultyDisk:
         self._has_refused = True
         self._refused_at = time.monotonic()
         self._counts.refused += 1
+        self._on_error()
 
     def _error(self, number: int) -> OSError:
         self._count_refusal()

@@ -38,9 +38,11 @@ import mfusepy
 import msgspec
 
 from harness.live.faults.disk_errors import FaultyDisk
+from harness.live.faults.disk_events import DiskEventWriter
 from harness.live.faults.intercept import REQUEST
 from harness.live.faults.unsynced import PAGE, Disk, Lost, pages_of
 from harness.planning.random_streams import Streams
+from nemeses.fault import DISK_ERROR, RENAME
 from nemeses.port import DiskTrouble
 
 CACHE_S = 3600
@@ -84,7 +86,10 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     use_ns = True
 
-    def __init__(self, disk: Disk, faulty: FaultyDisk, harness: int) -> None:
+    def __init__(
+        self, disk: Disk, faulty: FaultyDisk, harness: int, on_rename: Callable[[], None] = lambda: None
+    ) -> None:
+        self._on_rename = on_rename
         self._harness = harness
         self._disk = disk
         self._faulty = faulty
@@ -232,6 +237,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def rename(self, old: str, new: str) -> int:
         self._check_writable()
         self._disk.rename(old, new)
+        self._on_rename()
         return 0
 
     def link(self, target: str, source: str) -> int:
@@ -285,7 +291,8 @@ class Mount:
         self._source = source
         self._below = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._disk = Disk(f"/proc/self/fd/{self._below}", limbo, write_back_s)
-        self._faulty = FaultyDisk(self._disk)
+        self._events = DiskEventWriter(folder.parent)
+        self._faulty = FaultyDisk(self._disk, partial(self._events.write, DISK_ERROR))
         self._loss: Callable[[], Lost] | None = None
         """what happens between the present session and the next one; None: there is no next one"""
         self._ended, self._interrupted = threading.Event(), False
@@ -308,7 +315,7 @@ class Mount:
         self._ended, self._interrupted = threading.Event(), False
         try:
             Session(
-                Operations(self._disk, self._faulty, self._harness),
+                Operations(self._disk, self._faulty, self._harness, partial(self._events.write, RENAME)),
                 str(self._folder),
                 foreground=True,
                 nothreads=True,
