@@ -12,7 +12,7 @@ from itertools import cycle
 
 from msgspec.structs import replace
 
-from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, node_count, recovery_ms
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, node_count, paced, recovery_ms
 from harness.hunting.first_runs import telling
 from harness.hunting.generate_long_run import enqueuing
 from harness.hunting.recipe import Draft
@@ -99,11 +99,11 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
     space, hunt = draft.space, draft.hunt
     number, workloads = hunt.runs[RECIPE], telling(space.workloads)
     spec = replace(space.base, seed=draft.streams.seed, workload=workloads[number % len(workloads)])
-    rate = spec.rate if spec.drivers else max(RATE, spec.rate)
-    spec = space.unless_stated(spec, nodes=node_count(space), rate=rate)
+    spec = space.unless_stated(spec, nodes=node_count(space))
     names = list(draws.shuffle(spec.member_names()))
     orders = cycle(names[first:] + names[:first] for first in range(len(names)))
-    if (number + 1) % 3 == 0:
+    if (number + 1) % 3 == 0:  # the lagging nodes must miss many writes
+        spec = spec if spec.drivers else space.unless_stated(spec, rate=max(RATE, spec.rate))
         return with_handovers(spec, (long_handover(spec, order) for order in orders))
     crashes = [
         name for name in CRASHES if space.has(f"{name}:one") and name not in hunt.barred | hunt.unproven
@@ -114,4 +114,4 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
         Handover(order, failover_ms // draws.choice(LAG_DIVISORS), failover_ms, crash=crash)
         for order in orders
     )
-    return with_handovers(spec, brief)
+    return with_handovers(paced(space, spec, draws), brief)

@@ -63,6 +63,9 @@ UNSYNCED_MS = 5_000
 """How long a cluster writes before it loses power. Of a few blocks, some replica would often keep all."""
 RATE = 100.0
 """the least rate for a third-party system, so that a brief fault meets requests"""
+LATER_RATES = (RATE / 5, RATE / 5, RATE / 5, RATE)
+"""The rates of the runs that follow the pass. Requests take most of a run's CPU time, so at a low rate, more clusters
+fit on the machine."""
 
 
 class Progress:
@@ -237,6 +240,11 @@ def _wait_ms(spec: RunSpec) -> int:
 def waiting_s(spec: RunSpec) -> float:
     """Estimate by how much a run's main phase outlasts its time limit, because its faults wait for service."""
     return sum(fault.when_ready for fault in spec.faults) * _wait_ms(spec) / 1000
+
+
+def paced(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:
+    """Return a run that follows the pass with one of ``LATER_RATES``. Drivers keep their own pace."""
+    return spec if spec.drivers else space.unless_stated(spec, rate=draws.choice(LATER_RATES))
 
 
 def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:

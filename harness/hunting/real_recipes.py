@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.hunting import bare_quorums, expiry_runs, first_pass, growth, load, sweeps
+from harness.hunting import bare_quorums, expiry_runs, first_pass, growth, load, pairs, sweeps
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.recipe import Draft, Generated, Recipe
@@ -119,7 +119,9 @@ def _may_vary(draft: Draft) -> bool:
 
 def _variants(draft: Draft, draws: Stream) -> RunSpec | None:
     run = first_pass.untried_run(draft.space, draft.hunt.variants, draws)
-    return None if run is None else first_pass.spec_of(draft.space, run, draft.streams.seed)
+    if run is None:
+        return None
+    return first_pass.paced(draft.space, first_pass.spec_of(draft.space, run, draft.streams.seed), draws)
 
 
 def _faults(draft: Draft, _: Stream) -> RunSpec:
@@ -134,6 +136,7 @@ _FIRST = (
 _LATER = (
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
+    Recipe(pairs.RECIPE, pairs.paired_run, 300_000, after_first_pass, pairs.SETS),
     Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 250_000, _may_hand_over),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
     Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),

@@ -41,14 +41,14 @@ def test_sweeps_follow_a_pass_over_all_fault_types_and_workloads(call, monkeypat
     assert hunted(call, monkeypatch, "--runs=40", "--clusters=1", space=WIDE)[0] == 0
     runs = read_state(Path("store/latest")).runs
     recipes = [run.recipe for run in runs]
-    first = recipes.index("sweep")
+    first = recipes.index("pairs")
     assert set(recipes[:first]) == {"load", "first-pass"}
-    assert set(recipes[first:]) - {"load"} == {"sweep", "holds", "faults"}
+    assert set(recipes[first:]) - {"load"} == {"pairs", "sweep", "holds", "faults"}
     passed = [run for run in runs if run.recipe == "first-pass"]
     assert {name.partition(":")[0] for run in passed for name in run.nemesis} == WIDE.faults.keys() - {"step"}
     assert {run.workload for run in passed} == set(WIDE.workloads)
     swept_s = sum(spec.time_limit for spec in made if sweeps.KILLS in spec.nemesis)
-    assert 0.25 < swept_s / sum(spec.time_limit for spec in made[first:]) < 0.55
+    assert 0.2 < swept_s / sum(spec.time_limit for spec in made[first:]) < 0.55
 
 
 def test_handovers_follow_the_pass_if_a_minority_may_fail(call, monkeypatch):
