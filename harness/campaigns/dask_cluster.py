@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
 from contextlib import chdir, contextmanager
 from functools import cache
@@ -22,6 +22,7 @@ import msgspec
 
 from harness.campaigns.jobs import Batch, DiedError, Job, make_with_steps, with_report
 from harness.campaigns.known_failures import families
+from harness.campaigns.moved_paths import Moves
 from harness.campaigns.worker_pool import Processes, cleaning_up
 from harness.errors import UsageError, one_line
 from harness.live.leftovers import run_scratch
@@ -108,27 +109,31 @@ def _made(request: RunRequest) -> RunResponse:
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
             (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
-            relocate(folder, Path.cwd(), Path(request.folder))
-        # A run without results was aborted. Its history and trace may be huge, so do not send them back.
-        judged = (folder / RESULTS_FILE).is_file()
-        left_out = () if judged else DROPPED
-        node_data.delete(folder)  # it may be far too large to send
-        paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
-        files = tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
-    return RunResponse(outcome, files, build())
+            relocate(folder, Moves({str(Path.cwd()): request.folder}).text)
+        return RunResponse(outcome, files_of_run(folder), build())
+
+
+def files_of_run(folder: Path) -> Files:
+    """Return the files of a run that are sent back."""
+    # A run without results was aborted. Its history and trace may be huge, so do not send them back.
+    judged = (folder / RESULTS_FILE).is_file()
+    left_out = () if judged else DROPPED
+    node_data.delete(folder)  # it may be far too large to send
+    paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
+    return tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
 
 
 @cache
 def _user_folder(own: Files) -> TemporaryDirectory[str]:
     """Write the user's files to a temporary folder, once per process. It is removed when the process ends."""
     folder = run_scratch()
-    _write(Path(folder.name), own)
+    write_files(Path(folder.name), own)
     for name, _ in own:
         Path(folder.name, name).chmod(0o755)  # it may be a node's program
     return folder
 
 
-def _write(folder: Path, files: Files) -> None:
+def write_files(folder: Path, files: Files) -> None:
     for name, content in files:
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -151,10 +156,12 @@ class DaskCluster:
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
         self._address = address
         self._runs = runs
+        self.remedy = "; use --resume to continue"
+        """ends the message about a lost scheduler"""
         self._able: dict[tuple[object, ...], dict[str, bool]] = {}
         """what a run on a real cluster needs -> whether each worker has it"""
         self._workers: set[str] = set()
-        self._pinned: dict[Future[RunResponse], list[str]] = {}
+        self._pinned: dict[Future[Any], list[str]] = {}
         """run on a real cluster -> the workers and hosts that may execute it; none once they have all left"""
         self._client: Any = Client.__new__(Client)
         try:
@@ -189,9 +196,7 @@ class DaskCluster:
                 f"--dask: the scheduler at {self._address} has no workers; start one with: dask worker "
                 f"{self._address}"
             ) from e
-        with self._connected():
-            builds = self._client.run(installed, on_error="return")
-        for worker, found in builds.items():
+        for worker, found in self.ask(installed).items():
             if isinstance(found, Exception):
                 raise UsageError(one_line(f"--dask: worker {worker} cannot run Splitbrain: {found}"))
             self._compare(worker, found)
@@ -205,9 +210,7 @@ class DaskCluster:
             raise self._gone() from e
 
     def _gone(self) -> UsageError:
-        return UsageError(
-            f"--dask: the scheduler at {self._address} is no longer reachable; use --resume to continue"
-        )
+        return UsageError(f"--dask: the scheduler at {self._address} is no longer reachable{self.remedy}")
 
     def _compare(self, worker: str, found: str) -> None:
         if found != build():
@@ -230,12 +233,28 @@ class DaskCluster:
         threads = sum(workers.values())
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)
 
+    def workers(self) -> list[str]:
+        """Return the addresses of the workers that ``capacity`` saw last, or of the first ones."""
+        if not self._workers:
+            self.capacity()
+        return sorted(self._workers)
+
+    def ask(
+        self, function: Callable[..., Any], *arguments: object, workers: Sequence[str] | None = None
+    ) -> dict[str, Any]:
+        """Call a function on these workers, by default on all. Return the result or the exception of each."""
+        with self._connected():
+            answers: dict[str, Any] = self._client.run(
+                function, *arguments, workers=workers, on_error="return"
+            )
+        return answers
+
     def _notice(self, workers: set[str]) -> None:
         """Cancel the runs whose workers have all left, because Dask would wait for these for ever."""
         if workers != self._workers:
             self._workers, self._able = workers, {}
         present = workers | {urlsplit(worker).hostname for worker in workers}
-        for future, allowed in self._pinned.items():
+        for future, allowed in self._pinned.copy().items():
             if present.isdisjoint(allowed) and future.cancel():
                 allowed.clear()
 
@@ -251,8 +270,7 @@ class DaskCluster:
             except UsageError:  # its files cannot be sent
                 answers = {}
             else:
-                with self._connected():
-                    answers = self._client.run(obstacle, request, on_error="return")
+                answers = self.ask(obstacle, request)
             self._able[needs] = {worker: answer == "" for worker, answer in answers.items()}
         return self._able[needs]
 
@@ -267,20 +285,24 @@ class DaskCluster:
 
     def begin(self, job: Job | Batch) -> Future[RunResponse]:
         allowed = [] if job.spec.simulated else self._workers_for(job.spec)
-        executor = self._client.get_executor(pure=False, workers=allowed or None)
-        future: Future[RunResponse] = executor.submit(run, _request(job))
+        return self.submit(run, _request(job), allowed)
+
+    def submit(self, function: Callable[[Any], Any], request: object, allowed: Sequence[str]) -> Future[Any]:
+        """Have one of the ``allowed`` workers or hosts call a function; any, if none is named."""
+        executor = self._client.get_executor(pure=False, workers=list(allowed) or None)
+        future: Future[Any] = executor.submit(function, request)
         if allowed:
             self._pinned[future] = [*allowed]
         return future
 
-    def ended(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
-        """Return a finished job's outcome, after saving the worker's files and an HTML report in ``job.folder``."""
+    def result(self, future: Future[Any]) -> Any:
+        """Return the result of ``submit``. Raises DiedError, or UsageError if the cluster has become unusable."""
         from distributed import KilledWorker  # noqa: PLC0415 (an extra)
 
         if self._pinned.pop(future, None) == []:
             raise DiedError("all Dask workers that can execute this run have left")
         try:
-            response = future.result()
+            return future.result()
         except DiedError:
             raise
         except CancelledError as e:
@@ -289,10 +311,14 @@ class DaskCluster:
             raise DiedError("the Dask worker executing this run died") from e
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
+
+    def ended(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
+        """Return a finished job's outcome, after saving the worker's files and an HTML report in ``job.folder``."""
+        response: RunResponse = self.result(future)
         self._compare("a newly joined worker", response.build)
         if isinstance(job, Batch):
             return response.outcome
-        _write(Path(job.folder), response.files)
+        write_files(Path(job.folder), response.files)
         return with_report(job, response.outcome)
 
 

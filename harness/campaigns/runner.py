@@ -202,6 +202,8 @@ class CampaignRunner:
         self._restarts: deque[Planned] = deque()
         """runs whose cluster failed to start alongside others, waiting for a retry"""
         self._in_workers = 0
+        self._is_remote = False
+        """whether the latest run on a real cluster could go to another machine"""
         self._beside: dict[str, Job] = {}
         """by their names, the runs on real clusters that are under way in workers"""
         self._failed_starts: Counter[int] = Counter()
@@ -300,7 +302,10 @@ class CampaignRunner:
 
     def _next_admitted(self, remote: Place | None) -> Job | Batch | None:
         """Return the next job for a worker, if the machine's other users leave room for it."""
-        is_admitted = self.machine.admit(self._in_workers, self.clusters.limit)
+        limit = self.clusters.limit
+        if remote is not None and self._is_remote:  # a run that waits in a queue there would end too late
+            limit = min(limit, remote.capacity())
+        is_admitted = self.machine.admit(self._in_workers, limit)
         job = self._next_beside(remote) if is_admitted else None
         self._in_workers += job is not None
         self.machine.count(self._in_workers)
@@ -319,7 +324,7 @@ class CampaignRunner:
         if spec is None or spec.env == "ssh" or self._urgent() is not None:
             return None
         machines = 0 if remote is None else remote.machines_for(spec)
-        self.clusters.machines = max(1, machines)
+        self.clusters.machines, self._is_remote = max(1, machines), machines > 0
         most = most_clusters(spec)
         if not self.clusters.has_room(most) or (min(self.clusters.limit, most) == 1 and not machines):
             return None

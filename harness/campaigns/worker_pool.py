@@ -150,13 +150,18 @@ class Processes:
         self.stop_idle()
 
 
-class LocalPool:
-    """A local worker pool that executes up to ``runs`` runs concurrently."""
+def warm_server() -> ForkServer:
+    """Return a server from which workers can be forked."""
+    return ForkServer(__name__, *WARM)
 
-    def __init__(self, runs: int) -> None:
+
+class LocalPool:
+    """A local worker pool that executes up to ``runs`` runs concurrently. Pools may share a ``warm_server``."""
+
+    def __init__(self, runs: int, server: ForkServer | None = None) -> None:
         self._runs = runs
         self._closing = ExitStack()
-        server = self._closing.enter_context(ForkServer(__name__, *WARM)) if is_linux() else None
+        server = self._closing.enter_context(server or warm_server()) if is_linux() else None
         self._processes = Processes(server)
         self._threads = ThreadPoolExecutor(runs, "splitbrain-run")
 

@@ -6,6 +6,7 @@ import os
 import secrets
 import sys
 from collections.abc import Sequence
+from contextlib import nullcontext
 from importlib import import_module
 from pathlib import Path
 from traceback import extract_tb
@@ -26,6 +27,7 @@ from harness.cli.common import (
     say,
     say_if_uncompiled,
 )
+from harness.cli.dask_option import DaskOption
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
@@ -36,6 +38,8 @@ from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
     from harness.gating.decision import Decision
+    from harness.gating.scope import Scope
+    from harness.gating.shipment import Remote
     from harness.planning.spec import RunSpec
 
 
@@ -128,6 +132,7 @@ def gate(
         ),
     ] = None,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if the pass is weak.")] = False,
+    dask: DaskOption = None,
     **flags: Any,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
@@ -163,6 +168,7 @@ def gate(
     fault_runs = 1 if min_fault_runs is None else min_fault_runs
     choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, fault_runs)
     scope = scope_of(base, specs, build, choices, outputs, say)
+    remote = _remote(dask, jobs, scope, outputs)
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     given = [
         *_arguments(base=scope.commit[:10] or base, system=system, tolerance=tolerance),
@@ -195,10 +201,29 @@ def gate(
     budget = minutes or PROTOCOL_MINUTES
     runs = PROTOCOL_RUNS if min_runs is None else min_runs
     floor = Floor(runs, budget_s=60 * budget, is_required=budget >= PROTOCOL_MINUTES)
-    asking = Gate(scope.change, commit, floor, seed, jobs, tolerances, require_tested, where, directory, say)
-    decision.sections = asking.run(scope.protocols, scope.subjects)
+    asking = Gate(
+        scope.change, commit, floor, seed, jobs, tolerances, require_tested, where, directory, say, remote
+    )
+    with remote.cluster if remote else nullcontext():
+        decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
     return VERDICT_CODES[decision.verdict]
+
+
+def _remote(scheduler: str | None, jobs: int | None, scope: Scope, outputs: Sequence[Path]) -> Remote | None:
+    """Connect to a Dask scheduler, if one was given. Raises UsageError."""
+    from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415
+    from harness.gating.shipment import Remote  # noqa: PLC0415
+
+    if scheduler is None:
+        return None
+    if not scope.commit:
+        raise UsageError(
+            "gate: --dask needs a commit as the base, from which each worker builds both versions"
+        )
+    cluster = DaskCluster(scheduler, jobs)
+    cluster.remedy = ""
+    return Remote(cluster, scope.change, scope.commit, outputs, say)
 
 
 def _arguments(**values: object) -> list[Argument]:

@@ -13,6 +13,8 @@ from typing import Literal
 import msgspec
 
 from checkers.result import Verdict
+from harness.campaigns.dask_copies import Copies, CopyPool
+from harness.campaigns.worker_pool import LocalPool
 from harness.diagnosis.console import run_headline
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
@@ -38,6 +40,12 @@ class Inquiry:
     """the value of ``time.monotonic`` by which the answer is due"""
     note: Callable[[str], None]
     """shows a line of progress"""
+    copies: Copies | None = None
+    """the two versions on Dask workers, if the gate has any"""
+
+    def pool(self) -> LocalPool | CopyPool:
+        """Return new workers for simulated runs."""
+        return LocalPool(self.jobs) if self.copies is None else CopyPool(self.copies, self.jobs)
 
     @cached_property
     def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:

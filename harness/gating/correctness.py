@@ -144,7 +144,7 @@ def hunt(
         inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed, floor=floor
     )
     try:
-        hunter.runner.run(inquiry.jobs)
+        hunter.runner.run(inquiry.pool() if inquiry.copies else inquiry.jobs)
     except KeyboardInterrupt:
         hunter.runner.finish()
         raise

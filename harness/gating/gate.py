@@ -7,6 +7,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -15,6 +16,7 @@ from typing import Any
 
 import msgspec
 
+from harness.campaigns.dask_copies import Copies
 from harness.campaigns.time_left import left_text
 from harness.errors import UsageError
 from harness.gating import (
@@ -38,6 +40,7 @@ from harness.gating.mutation.question import Mutations, wanted_s
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
 from harness.gating.refactorings import simplifications, without_refactorings
+from harness.gating.shipment import Remote
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -121,6 +124,7 @@ class Gate:
     store: Store
     directory: Path
     note: Callable[[str], None]
+    remote: Remote | None = None
 
     def __post_init__(self) -> None:
         self.seconds = self.floor.budget_s
@@ -130,6 +134,7 @@ class Gate:
         self._risky: dict[Edit, None] = {}
         """the edits with new logic for the nodes"""
         self._mutations = Mutations()
+        self._copies: Copies | None = None
         self._until = 0.0
         """when the budgets of all protocols end"""
 
@@ -140,9 +145,13 @@ class Gate:
                 base = under_test(msgspec.structs.replace(protocol.spec, version=self._base_of(protocol)))
                 isolation.reject_shared(self.change, base)
         for done, protocol in enumerate(protocols):
-            self._until = time.monotonic() + self.seconds * (len(protocols) - done)
-            first = len(self._sections)
-            self._ask_about(protocol)
+            first, source = len(self._sections), versions.source_of(protocol.spec)
+            copying = (
+                self.remote.copies(self.change.files_of(source), source) if self.remote else nullcontext()
+            )
+            with copying as self._copies:
+                self._until = time.monotonic() + self.seconds * (len(protocols) - done)
+                self._ask_about(protocol)
             self._sections[first:] = sorted(
                 self._sections[first:], key=lambda one: (one.question != CORRECT, one.question != CHECKED)
             )
@@ -159,7 +168,9 @@ class Gate:
         if subject.is_runtime and not self._may_pass():
             self._add(Section(name, CORRECT, skipped.after_failure()))
             return
-        questions = RealQuestions(subject, self.seed, self.directory / name, self._accepting, self.note)
+        questions = RealQuestions(
+            subject, self.seed, self.directory / name, self._accepting, self.note, self.remote
+        )
         for section in questions.ask(self.tolerances, require_tested=self.require_tested):
             self._add(section)
 
@@ -306,8 +317,9 @@ class Gate:
         )
         directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
         until = time.monotonic() + seconds
+        base = self._base_of(protocol)
         return Inquiry(
-            protocol.spec, self._base_of(protocol), self.seed, self.jobs, directory, until, self._indented
+            protocol.spec, base, self.seed, self.jobs, directory, until, self._indented, self._copies
         )
 
     def _indented(self, text: str) -> None:

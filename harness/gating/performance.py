@@ -15,7 +15,6 @@ from msgspec.structs import astuple, replace
 
 from harness.campaigns.jobs import Batch, Failure, results
 from harness.campaigns.limits import Limits, SpentError, within
-from harness.campaigns.worker_pool import LocalPool
 from harness.comparing import sentences, sequential
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
@@ -178,7 +177,7 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[Trial[Any]], after_pair: Calla
         measured = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
         return Batch(name, partial(_pair, measured, inquiry.left_s()), spec)
 
-    with LocalPool(inquiry.jobs) as pool:
+    with inquiry.pool() as pool:
         for batch, pair in results(pool, next_pair):
             trial, number = running.pop(batch.name)
             if isinstance(pair, Failure):

@@ -20,7 +20,6 @@ from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
 from harness.campaigns.jobs import Batch, Failure, results
 from harness.campaigns.limits import SpentError
-from harness.campaigns.worker_pool import LocalPool
 from harness.diagnosis.severity import signs
 from harness.errors import HarnessError, one_line
 from harness.gating.answers import Inquiry
@@ -162,7 +161,7 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
     cases: list[Case] = []
     specs = (_next_run(space, inquiry.seed + number, found) for number in range(ENOUGH))
     spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
-    with closing(_trials(specs, inquiry.jobs)) as trials:
+    with closing(_trials(specs, inquiry)) as trials:
         for trial in trials:
             found.add(trial)
             if trial.signs and not trial.mismatches:
@@ -198,9 +197,9 @@ def _run(space: SearchSpace, seed: int) -> RunSpec:
     return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
 
 
-def _trials(specs: Iterator[RunSpec], jobs: int) -> Generator[Trial, None, None]:
-    """Execute runs, in worker processes if there are several ``jobs``."""
-    if jobs == 1:
+def _trials(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[Trial, None, None]:
+    """Execute runs, in worker processes if there are several."""
+    if inquiry.jobs == 1 and inquiry.copies is None:
         with seldom_collecting():
             yield from map(_trial, specs)
         return
@@ -211,7 +210,7 @@ def _trials(specs: Iterator[RunSpec], jobs: int) -> Generator[Trial, None, None]
             Batch(f"upgrades from seed {some[0].seed}", partial(_executed, some), some[0]) if some else None
         )
 
-    with LocalPool(jobs) as pool:
+    with inquiry.pool() as pool:
         for job, made in results(pool, batch):
             if isinstance(made, Failure):
                 raise HarnessError(f"{job.name}: {made.message}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal
@@ -52,15 +52,11 @@ def read_images(run: Path) -> dict[str, str]:
     return {name: image for _, stored in _records(run) for name, image in stored.images.items()}
 
 
-def relocate(run: Path, copy: Path, original: Path) -> None:
-    """Make a run's records name the files in the directory ``original``, of which it ran a ``copy``."""
-
-    def moved(path: Path) -> Path:
-        return original / path.relative_to(copy) if path.is_relative_to(copy) else path
-
+def relocate(run: Path, moved: Callable[[str], str]) -> None:
+    """Make a run's records name the originals of the copies that it ran."""
     for node, stored in _records(run):
         for used in stored.used:
-            used.files = {str(moved(Path(path))): digest for path, digest in used.files.items()}
+            used.files = {moved(path): digest for path, digest in used.files.items()}
         write_used(run / "nodes" / node, stored.used, stored.images)
 
 

@@ -105,7 +105,7 @@ class Builder:
             inputs = ascii((recipe, digests, sorted(edited.items())))
             tree = cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
-            with _locked(tree):
+            with locked(tree):
                 if not (tree / BUILD_FILE).is_file() or (self.makes_image and not _image_id(tree)):
                     _copy(sources, edited, tree, self.changed)
                     record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
@@ -168,6 +168,18 @@ class Builder:
             raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {lines[-1]}"))
 
 
+class Order(NamedTuple):
+    """The arguments of a build, with which another machine can repeat it."""
+
+    builder: Builder
+    name: str
+    sources: Sources
+    edited: Mapping[str, bytes]
+
+    def execute(self) -> Build:
+        return self.builder.build(self.name, self.sources, self.edited)
+
+
 @contextmanager
 def _killed_on_error(shell: subprocess.Popen[bytes]) -> Iterator[None]:
     """Kill a build's processes if the block raises an exception, or if the gate is terminated meanwhile."""
@@ -203,7 +215,7 @@ def _was_read(file: Path) -> bool:
 
 
 @contextmanager
-def _locked(tree: Path) -> Iterator[None]:
+def locked(tree: Path) -> Iterator[None]:
     """Keep another gate from making the same build meanwhile."""
     require_linux("gate: building a version")
     import fcntl  # noqa: PLC0415 (Windows lacks it)

@@ -4,25 +4,23 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
-from harness.campaigns.jobs import Failure, Job, attempt
-from harness.campaigns.journal_entry import Entry
 from splitbrain_loader.names import ROOT
 
+T = TypeVar("T")
 HARNESS = str(ROOT / "harness") + os.sep
 
 
-def observed(job: Job, search_path: Sequence[str]) -> tuple[Entry | Failure, frozenset[Path]]:
-    """Return a run's result, and the files that this worker has read. It imports from a ``search_path``, if given."""
-    if search_path:
-        sys.path[:] = search_path
+def observed(search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
+    """Return a run's result, and the files that this worker has read. It imports from a ``search_path`` first."""
+    sys.path[:] = dict.fromkeys((*search_path, *sys.path))
     opened = _opened()
-    result = attempt(job)
+    result = execute()
     modules = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
     files = {*opened, *(file for file in modules if isinstance(file, str))}
     return result, frozenset(map(_resolved, files))

@@ -10,6 +10,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from harness.campaigns.dask_copies import Copies, CopyPool
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
@@ -76,15 +77,15 @@ class RealHunt:
     def _patient(self, recipe: Recipe) -> Recipe:
         return recipe._replace(applies=lambda draft: self.may_saturate and recipe.applies(draft))
 
-    def run(self) -> None:
+    def run(self, copies: Copies | None) -> None:
         """Hunt, and wait until the failures are attributed."""
         with self._examiner, self._bench.runs.stopping_on_error():
-            self._hunt()
+            self._hunt(copies)
             self._bench.runs.machine.count(0)
             for examined in self._examined:
                 examined.result()
 
-    def _hunt(self) -> None:
+    def _hunt(self, copies: Copies | None) -> None:
         if self._bench.subject.is_runtime and not self._bench.has_failed:
             specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
             for run in self._bench.runs.execute(specs, PAIR, 1):
@@ -95,7 +96,7 @@ class RealHunt:
             self._runner.finish()
             return
         try:
-            self._runner.run(1)
+            self._runner.run(CopyPool(copies) if copies else 1)
         except KeyboardInterrupt:
             self._runner.finish()
             raise

@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.campaigns.dask_copies import Copies, CopyPool
 from harness.campaigns.side_by_side import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating import acceptance, skipped
@@ -25,12 +26,14 @@ from harness.gating.real.deployment import Deployments
 from harness.gating.real.first_runs import FirstRuns
 from harness.gating.real.runs import CLUSTERS_MAX, PAIR, Runs, Workers
 from harness.gating.real.subject import Subject
+from harness.gating.shipment import Remote
 from harness.hunting import load
 from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
 from harness.hunting.space import SearchSpace
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
+from harness.storage.provenance import own_files
 
 COSTS_SHARE, COSTS_BESIDE_SHARE = 0.2, 0.4
 """the most of the budget for costs that do not look worse; the second if the hunt has most clusters meanwhile"""
@@ -47,20 +50,23 @@ class RealQuestions:
     directory: Path
     accepting: Collection[acceptance.Acceptance]
     note: Callable[[str], None]
+    remote: Remote | None = None
 
     def __post_init__(self) -> None:
         self._until = time.monotonic() + self.subject.seconds
         self._seconds: dict[str, float] = {}
         self._weak: list[str] = []
+        self._copies: Copies | None = None
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
         subject, most = self.subject, most_clusters(self.subject.spec)
-        with Workers(min(subject.choices.clusters or most, most)) as pool:
+        with Workers(min(subject.choices.clusters or most, most)) as pool, ExitStack() as closing:
             bench = self._bench(pool)
             accepted = {line.key for line in self.accepting if line.protocol == subject.spec.name}
             deployments = Deployments(bench, accepted)
             self._try_load(bench)
+            self._send_versions(bench, closing)
             hunt_s = max(self._until - time.monotonic(), HUNT_SHARE * subject.seconds)
             with self._asking(CORRECT, min(hunt_s, bench.runs.until - time.monotonic())) as inquiry:
                 hunt = RealHunt(inquiry, bench)
@@ -100,7 +106,7 @@ class RealQuestions:
 
         with ThreadPoolExecutor(1, "splitbrain-questions") as thread, runs.stopping_on_error():
             compared = thread.submit(compare)
-            hunt.run()
+            hunt.run(self._copies)
             return compared.result()
 
     def _try_load(self, bench: Bench) -> None:
@@ -110,6 +116,22 @@ class RealQuestions:
             spec = load.load_run(space, self.seed, telling(space.workloads)[0], load.FIRST_S)
             [run] = bench.runs.execute({"load": spec})
             bench.examine(run)
+
+    def _send_versions(self, bench: Bench, closing: ExitStack) -> None:
+        """Give the versions to the Dask workers, now that the first runs have shown what they import."""
+        subject, began = self.subject, time.monotonic()
+        if self.remote is None or bench.has_failed:
+            return
+        if not subject.builds:
+            self._indented("a Compose stack runs only on this machine")
+            return
+        beside_client = {Path(name).resolve() for name in own_files(subject.spec)}
+        modules = subject.evidence.by_client - beside_client if subject.evidence else set()
+        self._copies = closing.enter_context(self.remote.copies(modules, builds=subject.builds))
+        bench.runs.pool.remote = closing.enter_context(CopyPool(self._copies))
+        building_s = time.monotonic() - began  # the budget is without builds
+        self._until += building_s
+        bench.runs.until += building_s
 
     def _deploy(self, bench: Bench, deployments: Deployments, at_once: int) -> None:
         subject = self.subject

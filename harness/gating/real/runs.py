@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -17,11 +18,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.campaigns.campaign import Planned
-from harness.campaigns.jobs import Batch, Failure, Job, results
+from harness.campaigns.dask_copies import CopyPool, Task
+from harness.campaigns.jobs import Batch, Failure, Job, attempt, results, with_report
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
-from harness.campaigns.worker_pool import LocalPool
+from harness.campaigns.worker_pool import LocalPool, warm_server
 from harness.comparing.sides import figures_of
 from harness.gating.attribution import Outcome
 from harness.gating.real.client_files import observed
@@ -84,27 +86,50 @@ class Workers(LocalPool):
     """Observes the files of the client. The base's own client gets other workers, because modules stay imported."""
 
     def __init__(self, runs: int) -> None:
-        super().__init__(runs)
+        server = warm_server()
+        super().__init__(runs, server)
         self.base_client = ""
         self.search_path: Sequence[str] = ()
         """from where that client imports"""
         self.client_files: dict[str, frozenset[Path]] = {}
         """the name of a job that has ended -> what its worker has read"""
-        self._of_base = LocalPool(runs)
+        self.remote: CopyPool | None = None
+        """the Dask workers, once they have both versions"""
+        self._of_base = LocalPool(runs, server)
 
     def __exit__(self, *error: object) -> None:
         self._of_base.__exit__(*error)
         super().__exit__(*error)
 
     def interrupt(self) -> None:
+        if self.remote:
+            self.remote.interrupt()
         self._of_base.interrupt()
         super().interrupt()
 
     def begin(self, job: Job | Batch) -> Future[Any]:
         assert isinstance(job, Job)
         if job.spec.system == self.base_client:
-            return self._of_base.begin(Batch(job.name, partial(observed, job, self.search_path), job.spec))
-        return super().begin(Batch(job.name, partial(observed, job, ()), job.spec))
+            return self._of_base.begin(
+                Batch(job.name, partial(observed, self.search_path, partial(attempt, job)), job.spec)
+            )
+        return super().begin(Batch(job.name, partial(observed, (), partial(attempt, job)), job.spec))
+
+    def together(self, jobs: Sequence[Job]) -> dict[str, Entry | Failure]:
+        """Execute runs on one machine, and at the same time if the pool has room."""
+        outcomes = self.remote.together(list(map(self._task, jobs)), self.capacity()) if self.remote else None
+        if outcomes is None:
+            return {job.name: result for job, result in results(self, partial(next, iter(jobs), None))}
+        ended = {}
+        for job, (result, files) in zip(jobs, outcomes, strict=True):
+            ended[job.name], self.client_files[job.name] = with_report(job, result), files
+        return ended
+
+    def _task(self, job: Job) -> Task:
+        if job.spec.system != self.base_client:
+            return Task(job, partial(observed, ()))
+        # Another machine has its own Python and libraries.
+        return Task(job, partial(observed, [one for one in self.search_path if one not in sys.path]), "base")
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
         result, self.client_files[job.name] = future.result()
@@ -160,11 +185,10 @@ class Runs:
         number = next(self._numbers)
         named = {f"{number:03d}-{name}": spec for name, spec in specs.items()}
         order = list(named.items())[:: -1 if number % 2 else 1]
-        size = min(together, self.pool.capacity())
-        groups = [dict(order[first : first + size]) for first in range(0, len(order), size)]
+        groups = [dict(order[first : first + together]) for first in range(0, len(order), together)]
         ended: dict[str, Entry | Failure] = {}
         with (
-            ThreadPoolExecutor(max(1, at_once // size), "splitbrain-group") as threads,
+            ThreadPoolExecutor(max(1, at_once // together), "splitbrain-group") as threads,
             self.stopping_on_error(),
         ):
             for some in threads.map(self._group, groups):
@@ -174,12 +198,11 @@ class Runs:
         return found
 
     def _group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | Failure]:
-        with self.machine.guest(len(specs)):
+        with self.machine.guest(min(len(specs), self.pool.capacity())):
             if self.machine.is_closed:
                 return dict.fromkeys(specs, Failure("the gate ended before this run", "", cut_off=True))
             delay_s = self._turn_s(max(spec.time_limit for spec in specs.values()))
-            jobs = (self._job(name, spec, delay_s) for name, spec in specs.items())
-            return {job.name: result for job, result in results(self.pool, partial(next, jobs, None))}
+            return self.pool.together([self._job(name, spec, delay_s) for name, spec in specs.items()])
 
     def _turn_s(self, length_s: float) -> float:
         """Return how long a group must wait. Starts need the most CPU time, so they follow each other."""

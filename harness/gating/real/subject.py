@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from harness.gating.floor import Floor
+from harness.gating.real.builds import Build, Order
 from harness.gating.real.evidence import Evidence
 from harness.gating.real.marks import Marks
 from harness.planning.spec import RunSpec
@@ -55,6 +56,8 @@ class Subject:
     """what differs between two versions of a stack, although the base's runs take it from the working tree"""
     base_client: str = ""
     """the base's own client file, if the change edits something that the client uses"""
+    builds: Sequence[tuple[Order, Build]] = ()
+    """how other machines can make its versions; empty for a stack"""
 
     @property
     def floor(self) -> Floor:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from dataclasses import replace as with_fields
 from functools import partial
 from pathlib import Path
 
@@ -13,7 +14,16 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.gating.change import HOST, Change
 from harness.gating.edits import Edit, edits
-from harness.gating.real.builds import IMAGE_VARIABLE, NO_BUILD, Build, Builder, files_below, id_of_image
+from harness.gating.real.builds import (
+    IMAGE_VARIABLE,
+    NO_BUILD,
+    Build,
+    Builder,
+    Order,
+    Sources,
+    files_below,
+    id_of_image,
+)
 from harness.gating.real.changed_files import ChangedFiles
 from harness.gating.real.evidence import UNIT_TEST, Evidence
 from harness.gating.real.marks import Marks
@@ -41,6 +51,8 @@ class TwoVersions:
         self._files = files
         self._note = note
         self._old, self._new = files.old, files.new
+        self._builds: list[tuple[Order, Build]] = []
+        """those of the latest subject"""
 
     def subject(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
         """Build both versions of a system. Raises UsageError."""
@@ -50,8 +62,9 @@ class TwoVersions:
             self._check_that_no_build_is_needed(spec)
         of_base, builder = self._builders(command, makes_image=spec.env == "docker")
         lent = self._lent(spec)
-        old = of_base.build("the base", self._old | lent)
-        new = builder.build("the change", self._new)
+        self._builds = []
+        old = self._build(of_base, "the base", self._old | lent)
+        new = self._build(builder, "the change", self._new)
         own = self._names(_named_tests(spec))
         code = [name for name in self._files.changed if name not in own and not UNIT_TEST.search(name)]
         marks = Marks([edit for name in code for edit in self._edits(name) or ()])
@@ -69,18 +82,33 @@ class TwoVersions:
             evidence=Evidence(
                 self._change.root, self._files, builds, command, borrowed, own, builder.makes_image
             ),
+            builds=self._builds,
         )
 
     def runtime(self, spec: RunSpec, choices: Choices) -> Subject:
         """Return a built-in protocol as real nodes. Both versions are copies, so neither has compiled modules."""
         builder = Builder(self._change.root, None, self._note)
         marks = Marks(self._change.edits(self._change.files_of(HOST)))
-        new = builder.build("the change", self._new)
+        self._builds = []
+        new = self._build(builder, "the change", self._new)
         real = replace(spec, name=RUNTIME, env="process", transport="tcp", version=new.version)
         marked = self._marked(builder, marks)
         return Subject(
-            real, self._commit, choices, marks, marked.version if marked else None, is_runtime=True
+            real,
+            self._commit,
+            choices,
+            marks,
+            marked.version if marked else None,
+            is_runtime=True,
+            builds=self._builds,
         )
+
+    def _build(
+        self, builder: Builder, name: str, sources: Sources, edited: Mapping[str, bytes] = {}
+    ) -> Build:
+        build = builder.build(name, sources, edited)
+        self._builds.append((Order(with_fields(builder, note=print), name, sources, edited), build))
+        return build
 
     def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
         """Return the builders of the base and of the change."""
@@ -161,7 +189,7 @@ class TwoVersions:
     def _marked(self, builder: Builder, marks: Marks) -> Build | None:
         root = self._change.root
         edited = {Path(file).relative_to(root).as_posix(): text for file, text in marks.sources.items()}
-        return builder.build("the change with marked lines", self._new, edited) if edited else None
+        return self._build(builder, "the change with marked lines", self._new, edited) if edited else None
 
     def _names(self, files: Iterable[str]) -> list[str]:
         """Return the paths in the repository of those of these files that belong to it."""
