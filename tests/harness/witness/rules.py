@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
@@ -30,6 +31,8 @@ Place = tuple[str, ...]
 """one node, or the sender and the receiver of a link"""
 GLANCE_S, STEP_S = 0.45, 0.05
 """the length and the distance of the periods in which to look for a fault's effect"""
+DRIFTED_S = 0.05
+"""more than the error of a clock without a fault"""
 
 
 class Run(NamedTuple):
@@ -107,6 +110,14 @@ def sensed(record: Record, run: Run) -> bool:
         if value in seen or (sense.adds_up and seen - {None, 0}):
             return True
     return False
+
+
+def drifted(record: Record, run: Run) -> bool:
+    """A node that ran too briefly to measure a rate can still read the offset that a drift has built up."""
+    logs = [run.logs[node] for node in record.fault.targets]
+    errors = (log.clock_error(tick) for log in logs for tick in log.during(record.whole, "tick"))
+    beside_jumps = (math.remainder(error, senses.OFFSET_STEP_S) for error in errors)
+    return sensed(record, run) or any(error > DRIFTED_S for error in beside_jumps)
 
 
 def restarted(record: Record, run: Run) -> bool:
@@ -284,7 +295,7 @@ RULES = {
     "pause": Rule("pause:explicit", {}, SILENT, needs_process=True),
     "ahead": Rule("clock:jump", {"offset_ms": 20_000}, {OFFSET: 20}),
     "behind": Rule("clock:jump", {"offset_ms": -100_000}, {OFFSET: -100}),
-    "fast": Rule("clock:drift", {"rate_ppm": 250_000}, {DRIFT: 0.25}),
+    "fast": Rule("clock:drift", {"rate_ppm": 250_000}, {DRIFT: 0.25}, drifted),
     "slow-disk": Rule("disk:slow", {"delay_us": DELAY_US}, {DISK: "slow"}, setting="disk"),
     "full": _refusing("disk:full", "ENOSPC"),
     "read-only": _refusing("disk:read-only", "EROFS"),
