@@ -51,7 +51,10 @@ class Ending:
         """Wait for the quiet period to pass. Its part beyond ``spec.quiet`` is only for a system that is not well."""
         planned, cluster = self._planned, self._cluster
         self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
-        if planned.sut.is_probed and not planned.sut.is_application and "settle_s" not in planned.sut.stated:
+        repeats_reads = not (
+            planned.spec.operations or planned.spec.drivers or "settle_s" in planned.sut.stated
+        )
+        if planned.sut.is_probed and repeats_reads:
             await self._rest_for(planned.spec.quiet)
             if self._is_well():
                 return

@@ -222,7 +222,7 @@ class _Run:
         if self._calls is None and not self._is_decided:
             await self._ending.await_recovery(gone)
         if self._is_polled and not spec.operations:
-            await requests.settle(planned, cluster, self._interpreter, gone)
+            await requests.settle(planned, cluster, self._interpreter, gone, self._ending.quiet_until_ns)
         return gone
 
     async def final_reads(self, gone: frozenset[str]) -> None:

@@ -22,7 +22,7 @@ from harness.planning.checker_options import options_of
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.subject import role_options
-from harness.planning.timeouts import agree_s, allowance_s
+from harness.planning.timeouts import allowance_s
 from harness.running import requests
 from harness.running.client_threads import Interpreter
 from harness.running.self_checks.ledger import Ledger
@@ -124,13 +124,10 @@ async def repeat_lagging_reads(
     gone: Collection[str],
     quiet_until_ns: int = 0,
 ) -> None:
-    """Repeat the final reads at growing intervals while they lack acknowledged writes.
-
-    That goes on for up to ``agree_s``, counted from the end of the quiet period at the earliest.
-    """
+    """Repeat the final reads, at growing intervals for up to ``agree_s``, while they lack acknowledged writes."""
     if planned.workload.final is None:
         return
-    deadline = max(runtime.now(), quiet_until_ns) + int(agree_s(planned) * SECOND)
+    deadline = requests.agree_by(planned, runtime, quiet_until_ns)
     pause = int(requests.PAUSE_S * SECOND)
     while runtime.now() < deadline and any(_lags(planned, ledger, name) for name in planned.checkers):
         await runtime.sleep_until(min(deadline, runtime.now() + pause))

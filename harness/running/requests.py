@@ -148,7 +148,7 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
     is_set_up = subject.workload.is_set_up
     if is_set_up is None:
         return
-    deadline = _agree_by(subject, runtime)
+    deadline = agree_by(subject, runtime)
     for node in nodes:
         while runtime.now() < deadline:
             try:
@@ -164,17 +164,22 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
             await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
 
 
-def _agree_by(subject: Subject, runtime: Runtime) -> int:
-    return runtime.now() + int(agree_s(subject) * SECOND)
+def agree_by(subject: Subject, runtime: Runtime, quiet_until_ns: int = 0) -> int:
+    """Return when replicas must agree. Their time counts from the end of the whole quiet period at the earliest."""
+    return max(runtime.now(), quiet_until_ns) + int(agree_s(subject) * SECOND)
 
 
 async def settle(
-    subject: Subject, runtime: Runtime, interpreter: Interpreter, away: Collection[str] = ()
+    subject: Subject,
+    runtime: Runtime,
+    interpreter: Interpreter,
+    away: Collection[str] = (),
+    quiet_until_ns: int = 0,
 ) -> None:
     """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
     if subject.workload.final is None or not agreement_waits(subject):
         return
-    deadline = _agree_by(subject, runtime)
+    deadline = agree_by(subject, runtime, quiet_until_ns)
     while runtime.now() < deadline:
         read = await interpreter.run(Round(final(subject, runtime, away)))
         assert isinstance(read, Round)

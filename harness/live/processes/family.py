@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 
-from harness.live.reaper import GROUP, PARENT, is_stray, stat_of
+from harness.live.reaper import GROUP, PARENT, is_stray, read_proc, stat_of
 
 Process = tuple[int, int]
 """a pid, and the inode of its directory in /proc, which tells it from a later process with that pid"""
@@ -41,7 +41,14 @@ class Family:
         while children := {pid for pid, parent in parents.items() if parent in family} - family:
             family |= children
         # A child of the harness may be about to execute a program of this node.
-        self._strangers |= {
-            one for one in unknown if one[0] not in family and parents.get(one[0]) != os.getpid()
-        }
+        others = {pid for pid, parent in parents.items() if parent != os.getpid()} - family
+        self._strangers |= {(pid, inode) for pid, inode in unknown if pid in others and self._lacks_mark(pid)}
         return family
+
+    def _lacks_mark(self, pid: int) -> bool:
+        """Return whether that is certain. The environment reads as empty while a process executes a new program."""
+        try:
+            variables = read_proc(pid, "environ")
+        except OSError as e:
+            return isinstance(e, PermissionError)  # it belongs to another user
+        return bool(variables) and self._mark.encode() not in variables.split(b"\0")

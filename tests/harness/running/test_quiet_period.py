@@ -10,6 +10,8 @@ from harness.live.trace import Follower
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.endings import Ending
+from harness.running.requests import agree_by
+from workloads.invocation import Invocation
 
 CLIENT = """
 port = 1
@@ -43,16 +45,31 @@ class Ledger:
         self.since_last_fault = [Op(index=1, time=0, process=0, type="ok", f=f, value=1)]
 
 
+WRITTEN = [Invocation(at_us=0, client=0, f="write", key=0, value=1)]
+
+
 @pytest.mark.parametrize(
-    ("served", "is_settled", "waited_s"), [("write", True, 2), ("read", True, 15), ("write", False, 15)]
+    ("served", "is_settled", "operations", "waited_s"),
+    [("write", True, [], 2), ("read", True, [], 15), ("write", False, [], 15), ("write", True, WRITTEN, 15)],
 )
-def test_only_a_settled_cluster_that_writes_skips_the_rest(tmp_path, served, is_settled, waited_s):
+def test_only_a_settled_cluster_whose_reads_are_repeated_skips_the_rest(
+    tmp_path, served, is_settled, operations, waited_s
+):
     (tmp_path / "client.py").write_text(CLIENT)
-    spec = RunSpec(system=str(tmp_path / "client.py"), env="process", nodes=3, recovery_s=15, quiet=2)
-    cluster = Cluster(is_settled)
-    ending = Ending(make_plan(spec), cluster, Ledger(served))
+    spec = RunSpec(
+        system=str(tmp_path / "client.py"),
+        env="process",
+        nodes=3,
+        recovery_s=15,
+        quiet=2,
+        operations=operations,
+        options={"agree_s": 5},
+    )
+    cluster, planned = Cluster(is_settled), make_plan(spec)
+    ending = Ending(planned, cluster, Ledger(served))
     asyncio.run(ending.rest())
-    assert (cluster.time, ending.quiet_until_ns) == (waited_s * SECOND, 15 * SECOND)
+    assert cluster.time == waited_s * SECOND
+    assert agree_by(planned, cluster, ending.quiet_until_ns) == 20 * SECOND, "a lagging replica loses no time"
 
 
 @pytest.mark.parametrize(

@@ -31,9 +31,20 @@ def test_a_daemon_is_found_and_another_nodes_process_is_examined_once(tmp_path, 
     processes, examined, stat_of = Family(f"{MARK}={tmp_path}", ""), [], family.stat_of
     monkeypatch.setattr(family, "stat_of", lambda pid: examined.append(pid) or stat_of(pid))
     with ExitStack() as stack:
-        leader, daemon = started(stack, "(setsid sh -c 'echo $$; exec sleep 60' &)", str(tmp_path))
-        _, stranger = started(stack, "sleep 60 & echo $!", f"{tmp_path}-other")
+        leader, daemon = started(stack, "(setsid sh -c 'echo $$; kill -STOP $$' &)", str(tmp_path))
+        _, stranger = started(stack, "sh -c 'echo $$; kill -STOP $$' & true", f"{tmp_path}-other")
         for _ in range(3):
             assert {leader, daemon} <= processes.find(leader) - {stranger}
             assert stranger not in processes.find(leader)
     assert examined.count(stranger) == 1
+
+
+def test_a_daemon_that_was_executing_a_new_program_is_examined_again(tmp_path, monkeypatch):
+    processes = Family(f"{MARK}={tmp_path}", "")
+    with ExitStack() as stack:
+        leader, daemon = started(stack, "(setsid sh -c 'echo $$; kill -STOP $$' &)", str(tmp_path))
+        with monkeypatch.context() as executing:
+            executing.setattr(family, "is_stray", lambda *_: False)
+            executing.setattr(family, "read_proc", lambda *_: b"")
+            processes.find(leader)
+        assert daemon in processes.find(leader)
