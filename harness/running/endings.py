@@ -11,6 +11,7 @@ from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import allowance_s, quiet_s, settle_s
+from harness.planning.upgrades import is_upgrade
 from harness.running.client_threads import Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
 from harness.running.nemesis_driver import AwaitedWrite
@@ -75,7 +76,7 @@ class Ending:
 
 
 class WaitingEnding(Ending):
-    """The ending of a run whose faults wait for service. Clients go on until the last fault has healed."""
+    """The ending of a run whose faults may come late. Clients go on until the last one has healed."""
 
     def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
         super().__init__(planned, cluster, ledger)
@@ -133,11 +134,17 @@ def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
     return AwaitedWrite(reads, write_patience_ns(planned))
 
 
+def _upgrades_in_real_time(planned: Plan) -> bool:
+    """No step of an upgrade is skipped, so with slow starts the last ones come after the time limit."""
+    is_upgraded = any(is_upgrade(fault.family) for fault in planned.schedule.faults)
+    return is_upgraded and not (planned.spec.simulated or planned.spec.operations)
+
+
 def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> Ending:
     """Return the ending that the run asks for. ``reads`` names the workload's read-only operations."""
     if planned.spec.short_ns:
         return ShortEnding(planned, cluster, ledger, reads)
-    if planned.sut.is_application or awaited_write(planned, reads):
+    if planned.sut.is_application or awaited_write(planned, reads) or _upgrades_in_real_time(planned):
         return WaitingEnding(planned, cluster, ledger)
     return Ending(planned, cluster, ledger)
 

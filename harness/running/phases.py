@@ -213,7 +213,7 @@ class _Run:
         if self._routing is not None:
             self._routing.end(gone)
         await cluster.tend()
-        if isinstance(unsent, TimeLimit) and not (gone or spec.operations or spec.drivers):
+        if isinstance(unsent, TimeLimit | Until) and not (gone or spec.operations or spec.drivers):
             writes = Until(self._guard.over, unsent.gen)
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()

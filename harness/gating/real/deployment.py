@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.campaigns.shared_machine import WHOLE
 from harness.errors import one_line
 from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry
@@ -15,7 +14,7 @@ from harness.gating.attribution import UPGRADING, Case
 from harness.gating.deployment import MIXED
 from harness.gating.real.attribution import finding_of
 from harness.gating.real.bench import Bench
-from harness.gating.real.runs import NO_START, PAIR, Run, plain_run
+from harness.gating.real.runs import PAIR, Run, plain_run
 from harness.hunting import bare_quorums
 from harness.hunting.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.first_runs import telling
@@ -50,8 +49,6 @@ class Deployments:
         self._accepted = accepted
         self._bench = bench
         self._runs: dict[str, Run] = {}
-        self._disturbed: dict[str, Run] = {}
-        """the first attempts of the runs that were repeated while the hunt paused"""
         self._cases: list[Case] = []
         self._breaks: dict[str, Finding] = {}
 
@@ -59,7 +56,6 @@ class Deployments:
         bench = self._bench
         specs = dict(self._specs(inquiry.seed))
         self._runs = dict(zip(specs, bench.runs.execute(specs, at_once, 1), strict=True))
-        self._repeat_disturbed()
         again = {name: spec for name, spec in self._specs(inquiry.seed + 1) if self._runs[name].unknown}
         self._runs |= zip(again, bench.runs.execute(again, PAIR, 1), strict=True)
         if first := next((run for run in self._runs.values() if run.entry), None):
@@ -68,16 +64,6 @@ class Deployments:
             is_stopped = bench.has_new_failure or any(key not in self._accepted for key in self._breaks)
             if run.anomalies and not is_stopped and _key(name) not in self._breaks:
                 self._examine(name, run)
-
-    def _repeat_disturbed(self) -> None:
-        """Repeat the runs that may have failed because of the other clusters, while the hunt pauses."""
-        runs = self._bench.runs
-        self._disturbed = {
-            name: run for name, run in self._runs.items() if run.is_doubtful or NO_START in run.anomalies
-        }
-        again = {name: run.spec for name, run in self._disturbed.items()}
-        with runs.machine.reserving(WHOLE):
-            self._runs |= zip(again, runs.execute(again, PAIR, 1), strict=True)
 
     def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
         space, subject = self._bench.prepared.space, self._bench.subject
@@ -150,12 +136,6 @@ class Deployments:
                 answer.undecided = f"{_words(name, run)} could not be checked: {run.unknown}"
             elif run.anomalies and self._bench.has_new_failure and not self._cases:
                 answer.undecided = f"{_words(name, run)} failed, but so does the new version alone"
-        for name, first in self._disturbed.items():
-            if self._runs[name].is_valid:
-                text = f"{_words(name, first).capitalize()} failed on the busy machine, and passed when repeated."
-                answer.findings.append(
-                    Finding(text=text, level="warning", details=[first.why], run=str(first.directory))
-                )
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer

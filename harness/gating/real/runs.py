@@ -143,7 +143,7 @@ class Runs:
     """
 
     def __init__(self, pool: Workers, directory: Path, until: float) -> None:
-        self.machine = SharedMachine(min(PAIR, pool.capacity()))
+        self.machine = SharedMachine(min(CLUSTERS_MAX, pool.capacity()))
         self.until = until
         self.ended: list[Run] = []
         self.pool = pool

@@ -289,13 +289,15 @@ def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
 
 
 @pytest.mark.parametrize(("recurs", "verdict"), [(False, "valid"), (True, "invalid")])
-def test_an_upgrade_that_failed_without_cpu_is_repeated_while_the_hunt_pauses(recurs, verdict):
+def test_an_upgrade_that_failed_without_cpu_is_attributed_like_any_other_failure(recurs, verdict):
     failures = chain([True], repeat(recurs))
     starved = {"anomalies": [LOST], "is_doubtful": True}
-    deployments = Deployments(bench_of(lambda name: starved if name == "rolling" and next(failures) else {}))
+    deployments = Deployments(
+        bench_of(lambda name: starved if name in ("rolling", "mixed") and next(failures) else {})
+    )
     deployments.run(inquiry())
     answer = deployments.answer([])
-    assert (answer.verdict, len(answer.findings)) == (verdict, 1)
+    assert (answer.verdict, len(answer.findings), bool(answer.weak)) == (verdict, 1, not recurs)
 
 
 def test_a_new_failure_ends_the_other_questions():

@@ -44,6 +44,9 @@ def test_a_node_runs_the_host_of_its_version_and_no_late_step_is_skipped(tmp_pat
     changes = [fault.evidence["nodes"]["n0"] for fault in faults(read(tmp_path / "run" / "history.jsonl"))]
     assert [(one["version_after"], one["up_after"]) for one in changes] == [("new", True), ("old", True)]
     assert (tmp_path / "run" / "nodes" / "n0" / "stderr.log").read_text().count(MARK) == 2
+    assert all(fault.took_effect for fault in faults(read(tmp_path / "run" / "history.jsonl"))), (
+        "clients went on"
+    )
 
 
 def test_a_version_without_a_node_is_rejected(old):
