@@ -60,7 +60,7 @@ REPEATED_MS = 12_000
 CRASH_MS, OTHER_MS, CALM_MS = 300, 2_000, 1_000
 """the lengths of a crash and of another fault that need not outlast a failover, and the time between two faults"""
 UNSYNCED_MS = 5_000
-"""How long a cluster writes before it loses power. Of a few blocks, some replica would often keep all."""
+"""How long a cluster writes before it first loses power. Of a few blocks, some replica would often keep all."""
 RATE = 100.0
 """the least rate for a third-party system, so that a brief fault meets requests"""
 LATER_RATES = (RATE / 5, RATE / 5, RATE / 5, RATE)
@@ -284,10 +284,12 @@ def _in_turn(
     space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], draws: Stream
 ) -> Iterator[Fault]:
     start_ms = FIRST_MS
+    unsynced_ms = UNSYNCED_MS if len(nodes) > 1 and "time_limit" not in space.stated else 0
     for name in names:
         family, shape = _parsed(name)
-        if family.name == "power-loss" and len(nodes) > 1 and "time_limit" not in space.stated:
-            start_ms += UNSYNCED_MS
+        if family.name == "power-loss":
+            start_ms += unsynced_ms
+            unsynced_ms = 0
         [fault] = single(family.name, shape, Slot(start_ms, _length_ms(space, name), nodes, draws))
         if name == STALL:
             target = "leader" if space.system.has_leader else "one"

@@ -211,6 +211,8 @@ class RealScheduler(Scheduler):
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
         self._pass.end(entry)
+        effective = [name for name, faults in entry.shapes.items() if faults.effective]
+        self._state.count_variants(job.spec.disturbances(), effective)
         return super().run_ended(job, entry)
 
     def _learn_expiry(self, job: Job) -> None:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
-from collections.abc import Callable
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from harness.hunting.run_length import Expiry
 from harness.planning.spec import RunSpec
+
+VARIANT_TRIES = 3
 
 
 class PassRun(NamedTuple):
@@ -34,7 +36,10 @@ class RealState:
     waiting: list[PassRun] = field(default_factory=list)
     """the runs of the first pass that have not begun"""
     variants: set[str] = field(default_factory=set)
-    """the fault variants that runs have been given by name"""
+    """the fault variants that have taken effect, are in a run now, or have had their tries"""
+    effective: set[str] = field(default_factory=set)
+    misses: Counter[str] = field(default_factory=Counter)
+    """fault variant -> in how many runs it had no effect"""
     expiries: dict[str, Expiry] = field(default_factory=dict)
     too_short: list[str] = field(default_factory=list)
     """the workloads whose last run ended before their locks or leases could expire"""
@@ -47,6 +52,14 @@ class RealState:
     load_runs_max: float = math.inf
     spare_s: Callable[[RunSpec], float] = lambda _: math.inf
     """returns the time that the hunt would have left after a run; negative if it would not end in time"""
+
+    def count_variants(self, planned: Iterable[str], effective: Iterable[str]) -> None:
+        """Note the end of a run. A variant that has never taken effect may get another one."""
+        self.effective.update(effective)
+        self.variants |= self.effective
+        missed = set(planned) - self.effective
+        self.misses.update(missed)
+        self.variants -= {name for name in missed if self.misses[name] < VARIANT_TRIES}
 
     @property
     def runs(self) -> defaultdict[str, int]:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from harness.campaigns.journal_entry import Bite
 from harness.campaigns.runner import read_state
 from harness.hunting import first_pass, sweeps
-from harness.hunting.real_state import PassRun
+from harness.hunting.real_state import PassRun, RealState
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
@@ -145,3 +145,13 @@ def test_the_pass_of_a_client_file_stalls_a_disk_unasked():
     [stall] = [fault for spec in specs(space) for fault in spec.faults if fault.shape == "slow"]
     assert stall.parameters["delay_us"] > 2e6
     assert not space.has("disk:read-only")
+
+
+def test_a_variant_without_an_effect_gets_three_runs():
+    state, is_wanted = RealState(), []
+    for _ in range(3):
+        state.variants.update(["kill:one", "link:loss"])
+        state.count_variants(["kill:one", "link:loss"], ["kill:one", "pause:one"])
+        is_wanted.append("link:loss" not in state.variants)
+    assert is_wanted == [True, True, False]
+    assert {"kill:one", "pause:one"} <= state.variants
