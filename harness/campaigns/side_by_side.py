@@ -27,7 +27,7 @@ from nemeses.crash_points import SWEEPS
 CLUSTERS_MAX = 64
 UNLIMITED_RATE = 1e6
 """the rate of a run whose clients send as fast as the system responds"""
-CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
+CPU_SHARE, MEMORY_SHARE = 0.9, 0.5
 """the shares of the machine's CPUs and available memory that the clusters may use together"""
 PER_CORE, USUAL_NODES = 4, 3
 """The most clusters for each CPU at first, because a single cluster says little about what runs use. It is
@@ -35,6 +35,8 @@ proportionally fewer for clusters of more than the usual nodes.
 """
 GROWTH, PER_CORE_MAX = 2, 16
 """Each run that ends allows this many more clusters, up to this many for each CPU: their starts come in bursts."""
+FREE_SHARE = 0.75
+"""If less than this share of the CPUs is left for the clusters, the machine has other work."""
 LEAST_SHARE, FEWEST = 0.25, 2
 """If other work leaves no CPU idle, a machine still runs this share of its clusters, and two of those that fit."""
 BUSY = 3.0
@@ -175,7 +177,7 @@ class SideBySide:
             int(allowed / self._weight),
         )
         share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
-        if self._available is not None and self._available < CPU_SHARE * self._cores:
+        if self._available is not None and self._available < FREE_SHARE * self._cores:
             share = min(share, max(LEAST_SHARE, FEWEST / max(1, fitting), self._available / self._cores))
         clusters = max(1, math.ceil(share * fitting))
         wasted = clusters * sum(self._spoiled) // RECENT

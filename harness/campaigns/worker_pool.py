@@ -33,8 +33,6 @@ IDLE_S = 60.0
 """a process that gets nothing to do for this long ends"""
 EXIT_S = 2.0
 """how long an idle process may take to exit; a user's driver may wait for a dead server when Python exits"""
-WARM = ("harness.running.run", "harness.report", "harness.live.third_party.processes")
-"""what workers would otherwise import at their first run"""
 _STARTING = Lock()
 """keeps a new worker from inheriting the pipe of another"""
 
@@ -152,7 +150,7 @@ class Processes:
 
 def warm_server() -> ForkServer:
     """Return a server from which workers can be forked."""
-    return ForkServer(__name__, *WARM)
+    return ForkServer(__name__, "harness.campaigns.warm")
 
 
 class LocalPool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import re
 import shlex
@@ -40,13 +41,24 @@ def made_by() -> dict[str, str]:
     root = Path(__file__).resolve().parents[2]
     digest = blake2b(digest_size=12)
     for package in PACKAGES:
-        for path in sorted((root / package).rglob("*.py")):
-            digest.update(str(path.relative_to(root)).encode() + b"\0" + path.read_bytes() + b"\0")
+        for name in _sources(root, package):
+            with open(f"{root}/{name}", "rb", buffering=0) as file:  # noqa: PTH123 (pathlib takes most of the time)
+                digest.update(name.encode() + b"\0" + file.readall() + b"\0")
     return {
         "splitbrain": version("splitbrain"),
         "python": platform.python_version(),
         "sources": digest.hexdigest(),
     }
+
+
+def _sources(root: Path, package: str) -> list[str]:
+    """Return the paths of a package's Python files, relative to ``root``, in the order in which paths sort."""
+    found = []
+    for directory, directories, files in os.walk(root / package):
+        directories[:] = [name for name in directories if name != "__pycache__"]
+        parts = Path(directory).relative_to(root).parts
+        found += [(*parts, name) for name in files if name.endswith(".py")]
+    return list(map(os.sep.join, sorted(found)))
 
 
 def own_files(spec: RunSpec) -> list[str]:

@@ -95,9 +95,9 @@ class Machine:
 
     def exited(self) -> None:
         """Record whether the node exited because of a disk error, judging by its last log line, or a memory limit."""
-        words = self._member.channel.last_words()
         number = ERRNOS.get(self._shown)
-        refused = number is not None and not self._member.killing and f"[Errno {number}]" in words
+        may_be_refused = number is not None and not self._member.killing
+        refused = may_be_refused and f"[Errno {number}]" in self._member.channel.last_words()
         self._refused += refused
         was_starved = not self._member.killing and time.monotonic() < self._starved_until
         self.outlived = was_starved or (refused and not self._trouble.refuses)

@@ -1,0 +1,10 @@
+"""Importing this module does what every worker would otherwise do in its first run. It loads no user's code."""
+
+import harness.live.third_party.processes
+import harness.report
+import harness.running.run  # noqa: F401
+from checkers.options import declared
+from harness.storage.provenance import made_by
+
+declared()  # imports every built-in checker
+made_by()
