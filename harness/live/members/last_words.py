@@ -78,7 +78,7 @@ def _is_uncaught(last: str, lines: list[str]) -> bool:
 def _announced_crash(lines: list[str]) -> str:
     """Return the last line that announces a crash, unless the program went on to log another error."""
     for line in reversed(lines):
-        if CRASH.search(line) and _is_telling(line):
+        if FATAL_LEVEL.search(line) or (CRASH.search(line) and _is_telling(line)):
             return line
         if ERROR_LABEL.search(line) and _is_telling(line):
             break
@@ -150,6 +150,8 @@ CRASH = re.compile(
     r"Guru Meditation:|' is not true$"
 )
 """announces a crash; the last two are a panic and a failed assertion of Redis"""
+FATAL_LEVEL = re.compile(r'(?i)"level": ?"(?:fatal|panic)"|\blevel=(?:fatal|panic)\b')
+"""the same in a structured log, whose line has its description in another field"""
 FOOTER = re.compile(
     r"^\W*(?:please\b.*\b(?:report|attach|submit)|suspect RAM error)|\bthis error (?:report|can also)",
     re.IGNORECASE,

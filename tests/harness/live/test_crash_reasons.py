@@ -63,3 +63,16 @@ def test_an_error_long_before_the_end_is_not_the_reason(tmp_path: Path, later_s:
     first = "ERROR: a peer is slow\n"
     sizes = [(0, len(first)), (later_s * 10**9, log.write_text(f"{first}giving up\n"))]
     assert last_error(log, recent_from(log, sizes)) == expected
+
+
+@pytest.mark.parametrize(
+    "fatal",
+    [
+        '{"level":"fatal","msg":"cannot save the state","error":"input/output error"}',
+        'level=panic msg="cannot save the state" error=EIO',
+    ],
+)
+def test_a_structured_logs_fatal_line_is_preferred_to_an_earlier_field_called_error(tmp_path, fatal):
+    log = tmp_path / "stderr.log"
+    log.write_text(f'{{"level":"info","msg":"no host","error":"could not find a default route"}}\n{fatal}\n')
+    assert last_error(log) == fatal
