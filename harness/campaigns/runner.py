@@ -377,6 +377,7 @@ class CampaignRunner:
         """Count the result of a job, unless other clusters or the end of the time may have caused it."""
         had_guests = self._beside.pop(job.name, None) is not None and self.machine.has_guests
         is_typical = isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec)
+        self.clusters.guests = self.machine.guests
         shared = self.clusters.end(job.name, result.use if is_typical else None) or had_guests
         if isinstance(job, Batch):
             self._finished(job, result)

@@ -32,7 +32,8 @@ class SharedMachine:
         self._reserved: list[float] = []
         self._waiting: list[tuple[object, int]] = []
         """the guests in the order of their arrival, each with its number of clusters"""
-        self._of_guests = 0
+        self.guests = 0
+        """how many clusters the guests have"""
         self._of_campaign = 0
         self._is_taken = False
         """whether the campaign has, or waits to have, the machine for a single run"""
@@ -74,19 +75,19 @@ class SharedMachine:
                 lambda: self.is_closed or (self._waiting[0] is turn and self._fit(clusters))
             )
             self._waiting.remove(turn)
-            self._of_guests += clusters
+            self.guests += clusters
             self._changed.notify_all()
         try:
             yield
         finally:
             with self._changed:
-                self._of_guests -= clusters
+                self.guests -= clusters
                 self._notify()
 
     def _fit(self, clusters: int) -> bool:
         if self._is_taken or (WHOLE in self._reserved and self._of_campaign):
             return False
-        return self._of_campaign + self._of_guests + clusters <= max(self.limit, clusters)
+        return self._of_campaign + self.guests + clusters <= max(self.limit, clusters)
 
     def vacancy(self) -> Future[None]:
         """Return a future that ends when guests next free a cluster."""
@@ -115,7 +116,7 @@ class SharedMachine:
             self._changed.notify_all()
 
     def _has_room(self) -> bool:
-        wanted = self._of_guests + sum(clusters for _, clusters in self._waiting)
+        wanted = self.guests + sum(clusters for _, clusters in self._waiting)
         return self._of_campaign + max(wanted, sum(self._reserved)) < self.limit
 
     @contextmanager
@@ -124,7 +125,7 @@ class SharedMachine:
         with self._changed:
             self._is_taken = True
             began = time.monotonic()
-            self._changed.wait_for(lambda: not self._of_guests)
+            self._changed.wait_for(lambda: not self.guests)
             self.on_wait(time.monotonic() - began)
         try:
             yield

@@ -40,7 +40,7 @@ FREE_SHARE = 0.75
 LEAST_SHARE, FEWEST = 0.25, 2
 """If other work leaves no CPU idle, a machine still runs this share of its clusters, and two of those that fit."""
 BUSY = 3.0
-"""with more ``contention`` than this the machine has much other work, and the number of clusters is halved"""
+"""more ``contention`` than this means much other work. If idle time is unknown, it halves the number of clusters"""
 STARVED_MARGIN = 2
 """a second of starvation may prolong an outage by this many seconds"""
 RECENT = 8
@@ -145,6 +145,8 @@ class SideBySide:
     ) -> None:
         self.machines = 1
         """how many machines share the runs"""
+        self.guests = 0
+        """how many clusters run here that are not registered, but count against the limit"""
         self._stated = clusters
         self._most = self._allowed = most
         self._start_s = start_s
@@ -176,9 +178,11 @@ class SideBySide:
             int(MEMORY_SHARE * self._memory_mb / memory_mb),
             int(allowed / self._weight),
         )
-        share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
-        if self._available is not None and self._available < FREE_SHARE * self._cores:
-            share = min(share, max(LEAST_SHARE, FEWEST / max(1, fitting), self._available / self._cores))
+        share = 1.0
+        if self._available is None:  # the clusters themselves cause contention too, so it tells less
+            share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
+        elif self._available < FREE_SHARE * self._cores:
+            share = min(1.0, max(LEAST_SHARE, FEWEST / max(1, fitting), self._available / self._cores))
         clusters = max(1, math.ceil(share * fitting))
         wasted = clusters * sum(self._spoiled) // RECENT
         return min(self._most, max(1, clusters - wasted) * self.machines)
@@ -249,9 +253,8 @@ class SideBySide:
             self._uses.append(use)
             self._measured += 1
             if use.idle is not None and name not in self._beside_saturating:
-                self._available = use.idle + self._load * math.ceil(
-                    max(1, len(self._running)) / self.machines
-                )
+                ours = math.ceil(max(1, len(self._running) + self.guests) / self.machines)
+                self._available = use.idle + self._load * ours
         self._saturating.discard(name)
         self._beside_saturating.discard(name)
         return self._running.pop(name, False)

@@ -105,6 +105,19 @@ def test_only_other_work_makes_the_machine_count_as_busy(
     assert not clusters.is_saturated
 
 
+@pytest.mark.parametrize(("guests", "limit"), [(5, 6), (0, 2)])
+def test_the_gates_other_runs_are_not_taken_for_other_work(
+    monkeypatch: pytest.MonkeyPatch, guests: int, limit: int
+) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.free_memory_mb", lambda: 8000)
+    clusters = SideBySide(None)
+    clusters.guests = guests
+    clusters.begin("run")
+    clusters.end("run", Use(10, 3, 10, contention=5, idle=0.0))
+    assert clusters.limit == limit
+
+
 def test_light_clusters_grow_in_number_as_their_runs_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
     monkeypatch.setattr("harness.campaigns.side_by_side.free_memory_mb", lambda: 8000)
