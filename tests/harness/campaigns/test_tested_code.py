@@ -137,7 +137,7 @@ def test_the_copies_on_a_dask_worker_stand_for_the_originals() -> None:
     record = CodeRecord(Path())
     record.starting(0)
     job = jobs.Job(Planned(0, 0, "", "valid", spec), "run", "run", "all")
-    dask_cluster._write(run, dask_cluster._made(dask_cluster._request(job)).files)
+    dask_cluster.write_files(run, dask_cluster._made(dask_cluster._request(job)).files)
     [[used]] = read_used(run).values()
     assert str(Path("server.py").absolute()) in used.files
     path = run / "nodes/n0/used.json"
