@@ -21,8 +21,8 @@ def _processes() -> set[Process]:
     return set()
 
 
-class Family:
-    """The processes of a node that has not started yet. ``mark`` and ``network`` are as for ``end_strays``."""
+class NodeProcesses:
+    """One node's processes. Create this before its first start. ``mark`` and ``network``: see ``end_strays``."""
 
     def __init__(self, mark: str, network: str) -> None:
         self._mark = mark

@@ -24,7 +24,7 @@ from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.footprint import Start
 from harness.live.members.program import Program
-from harness.live.processes.family import Family
+from harness.live.processes.family import NodeProcesses
 from harness.live.processes.orphans import Orphans, adopting
 from harness.live.processes.running_files import launched_files, running_files
 from harness.live.reaper import Reaper, end_strays, state
@@ -164,7 +164,7 @@ class ProcessRunner(LocalRunner):
         self._pidfd = -1
         self._is_killed = False
         """whether all processes of the latest start have got SIGKILL"""
-        self._family = Family(self._mark, self._network)
+        self._family = NodeProcesses(self._mark, self._network)
         self._orphans = Orphans()
         if not program.is_ours:
             reaper.mark(self._mark)

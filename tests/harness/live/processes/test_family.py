@@ -6,7 +6,7 @@ import subprocess
 from contextlib import ExitStack
 
 from harness.live.processes import family
-from harness.live.processes.family import Family
+from harness.live.processes.family import NodeProcesses
 
 MARK = "SPLITBRAIN_DATA"
 
@@ -28,7 +28,7 @@ def started(stack, script, data):
 
 
 def test_a_daemon_is_found_and_another_nodes_process_is_examined_once(tmp_path, monkeypatch):
-    processes, examined, stat_of = Family(f"{MARK}={tmp_path}", ""), [], family.stat_of
+    processes, examined, stat_of = NodeProcesses(f"{MARK}={tmp_path}", ""), [], family.stat_of
     monkeypatch.setattr(family, "stat_of", lambda pid: examined.append(pid) or stat_of(pid))
     with ExitStack() as stack:
         leader, daemon = started(stack, "(setsid sh -c 'echo $$; kill -STOP $$' &)", str(tmp_path))
@@ -40,7 +40,7 @@ def test_a_daemon_is_found_and_another_nodes_process_is_examined_once(tmp_path, 
 
 
 def test_a_daemon_that_was_executing_a_new_program_is_examined_again(tmp_path, monkeypatch):
-    processes = Family(f"{MARK}={tmp_path}", "")
+    processes = NodeProcesses(f"{MARK}={tmp_path}", "")
     with ExitStack() as stack:
         leader, daemon = started(stack, "(setsid sh -c 'echo $$; kill -STOP $$' &)", str(tmp_path))
         with monkeypatch.context() as executing:
