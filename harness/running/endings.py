@@ -24,7 +24,7 @@ from workloads.generators import Gen, time_limit
 
 class Probed(Protocol):
     def is_settled(self, gone: Container[str]) -> bool:
-        """Return whether all nodes but those that are ``gone`` are ready, and at most one of them leads."""
+        """Return whether the nodes that are not ``gone`` are ready and, if they have roles, exactly one leads."""
 
 
 class Ending:
