@@ -181,6 +181,8 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
     command += [f"--minutes={minutes}", "--no-shrink", f"--store={store}"]
     if options.clusters:
         command.append(f"--clusters={options.clusters}")
+    if options.env:
+        command.append(f"--env={options.env}")
     if bug.checks:
         command.append(f"--checks={ROOT / bug.checks}")
     if version.config:
@@ -286,6 +288,7 @@ def main() -> int:
     parser.add_argument("--only", choices=["buggy", "fixed", "install"])
     parser.add_argument("--tries", type=int, default=1)
     parser.add_argument("--clusters", type=int, help="instead of the number that the hunt chooses")
+    parser.add_argument("--env", choices=["vm"], help="hunt in the deterministic guest")
     parser.add_argument("--commit", help="measure this commit's hunt")
     parser.add_argument("--directory", type=Path, default=DIRECTORY)
     options = parser.parse_args()

@@ -107,7 +107,7 @@ def make(job: Job, folder: Path) -> Entry:
     if spec.simulated:
         outcome = execute(spec, folder, report=False)
     else:
-        cut_off.sleep(job.delay_s)
+        cut_off.sleep(0.0 if spec.env == "vm" else job.delay_s)  # a guest cannot be starved
         before_s = reaped_cpu_s()
         with _start_or_later(folder):
             campaign = Path(job.folder.removesuffix(job.relative))

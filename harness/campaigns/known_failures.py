@@ -28,6 +28,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError, nearest
+from harness.planning.guest import attempt
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.planning.system_registry import under_test
@@ -187,7 +188,14 @@ def _attempts(spec: RunSpec) -> int:
 def tries(known: Sequence[Failure]) -> list[Planned]:
     """Plan the runs that try to reproduce known failures. Once one reproduces, its other attempts are skipped."""
     return [
-        Planned(FIRST - REPEATS * number - repeat, -1 - number, PLACE, "invalid", one.spec, [one.known.sign])
+        Planned(
+            FIRST - REPEATS * number - repeat,
+            -1 - number,
+            PLACE,
+            "invalid",
+            attempt(one.spec, repeat),
+            [one.known.sign],
+        )
         for number, one in enumerate(known)
         for repeat in range(_attempts(one.spec))
     ]

@@ -21,6 +21,7 @@ from harness.diagnosis.run_summary import why
 from harness.errors import HarnessError, UsageError, one_line
 from harness.live.leftovers import run_scratch
 from harness.planning.environment import Cluster, environment_of
+from harness.planning.guest import natively
 from harness.planning.plan import Plan, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
@@ -103,6 +104,7 @@ def measured_s(subject: Subject) -> float | None:
 
 def trial_plan(subject: Subject) -> Plan:
     """Return the plan for a ``FailoverTrial`` of this system. Raises UsageError."""
+    subject = msgspec.structs.replace(subject, spec=natively(subject.spec))
     spec = msgspec.structs.replace(
         subject.spec,
         nemesis=[],

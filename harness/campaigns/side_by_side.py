@@ -54,7 +54,12 @@ FIRST_GAP_S = 0.5
 
 
 def most_clusters(spec: RunSpec, sut: SystemUnderTest | None = None) -> int:
-    """Return how many clusters of this system can run at once. Runs over SSH would share the hosts."""
+    """Return how many clusters of this system can run at once. Runs over SSH would share the hosts.
+
+    A guest takes a whole CPU, and has its own ports and files.
+    """
+    if spec.env == "vm":
+        return math.ceil(cores())
     return 1 if spec.env == "ssh" else (sut or under_test(spec)).max_clusters or CLUSTERS_MAX
 
 

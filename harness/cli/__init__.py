@@ -36,9 +36,10 @@ GROUPS = {
         "gate": "Decide whether a change to a system can be merged.",
         "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
         "init": "Create a test for your Compose file, or else an example service with its test.",
+        "vm": "Build the kernel with which real programs run deterministically.",
     },
     "Investigate a failure": {
-        "replay": "Repeat a run and compare the results (byte for byte in simulation).",
+        "replay": "Repeat a run and compare the results (exactly, if simulated or in the guest).",
         "shrink": "Find the smallest run that still fails in the same way.",
         "report": "Regenerate the report.html of a run or a campaign.",
         "serve": "Browse the stored runs with a local web server.",

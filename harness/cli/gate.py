@@ -50,7 +50,7 @@ REAL_FIELDS = (
 )
 """the fields that can be stated for the runs of a real system"""
 HELP = {
-    "env": "Where a client file's nodes run: `process` (default) or `docker`.",
+    "env": "Where a client file's nodes run: `process` (default), `docker` or `vm`.",
     "nodes": "Number of nodes (default: chosen for each run).",
     "time_limit": "Duration of each run's workload in seconds (default: chosen for each run).",
     "rate": "Operations per second (default: chosen for each run).",
@@ -276,7 +276,7 @@ def _systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
     if "args" in fields and "bin" not in fields:
         raise UsageError("gate: --arg requires --bin PATH")
     if fields.get("env") in ("sim", "ssh"):
-        raise UsageError(f"gate: --env: expected `process` or `docker`, got {fields['env']!r}")
+        raise UsageError(f"gate: --env: expected `process`, `docker` or `vm`, got {fields['env']!r}")
     if not Path.cwd().is_relative_to(
         ROOT
     ):  # files are imported from the working tree, which must stay as it is

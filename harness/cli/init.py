@@ -47,19 +47,22 @@ def init(
     build: Annotated[
         str | None, typer.Option(help="The build command for that gate.", metavar="COMMAND")
     ] = None,
+    env: Annotated[
+        str | None, typer.Option(help="With `vm`, that gate runs in the deterministic guest.", metavar="ENV")
+    ] = None,
 ) -> int:
     """Write an example project, or a gate's workflow, into ``folder``. Write nothing if a file already exists."""
     if workload and protocol:
         raise UsageError("init: --workload and --protocol are mutually exclusive")
     inside = "" if folder == Path() else f"cd {folder}; "
     lines: list[str] = []
-    if not any((system, program, checks, build)):
+    if not any((system, program, checks, build, env)):
         files, lines = _starter(folder, inside, workload=workload, protocol=protocol, example=example)
     elif workload or protocol or example or not folder.is_dir():
         raise UsageError("init: --system and --bin need an existing project, and create no example")
     else:
         with chdir(folder):
-            files = init_gate.of_existing(system, program, checks, build)
+            files = init_gate.of_existing(system, program, checks, build, env)
     found = origin()
     _write(with_workflows_at_root(files, folder), folder, found.requirement)
     for line in lines:

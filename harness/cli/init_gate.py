@@ -81,6 +81,29 @@ PROCESSES = Kind(
 )
 
 
+GUEST = Kind(
+    50,
+    """\
+      - run: sudo apt-get update && sudo apt-get install -y fuse3 flex bison bc
+      - run: pip install "$SPLITBRAIN" mfusepy
+      - id: kernel
+        run: echo "name=$(splitbrain vm name)" >> "$GITHUB_OUTPUT"
+      - uses: actions/cache/restore@v5
+        id: cached
+        with:
+          path: ~/.cache/splitbrain/kernels
+          key: splitbrain-${{ steps.kernel.outputs.name }}
+      - run: splitbrain vm build --download
+      - uses: actions/cache/save@v5  # now, because a failed job would not save it
+        if: steps.cached.outputs.cache-hit != 'true'
+        with:
+          path: ~/.cache/splitbrain/kernels
+          key: splitbrain-${{ steps.kernel.outputs.name }}
+      # Also install your compiler, and what the client file imports.
+""",
+)
+
+
 def workflow(kind: Kind, **flags: str | None) -> dict[str, str]:
     """Return the workflow by its path. The gate gets those ``flags`` that have a value. Raises UsageError."""
     words = [word for name, value in flags.items() if value for word in (f"--{name}", value)]
@@ -91,7 +114,7 @@ def workflow(kind: Kind, **flags: str | None) -> dict[str, str]:
 
 
 def of_existing(
-    system: str | None, program: str | None, checks: str | None, build: str | None
+    system: str | None, program: str | None, checks: str | None, build: str | None, env: str | None = None
 ) -> dict[str, str]:
     """Return the workflow for a system or a ``--bin`` program that the user has. Raises UsageError."""
     from harness.planning.spec import RunSpec  # noqa: PLC0415 (slow to import)
@@ -105,4 +128,8 @@ def of_existing(
         kind = STACK
     elif system and under_test(RunSpec(system=system)).can_simulate:
         kind = PROTOCOL
-    return workflow(kind, system=system, bin=program, checks=checks, build=build)
+    if env is not None:
+        if env != "vm" or kind is not PROCESSES:
+            raise UsageError("init: --env: expected `vm`, with a client file or a --bin program")
+        kind = GUEST
+    return workflow(kind, system=system, bin=program, checks=checks, build=build, env=env)

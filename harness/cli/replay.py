@@ -11,6 +11,7 @@ import typer
 
 from checkers.result import SEVERITY, Result, Verdict
 from harness.campaigns.runner import read_state
+from harness.cli import guest_replay
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
@@ -51,7 +52,9 @@ def replay(
     run: Annotated[str, typer.Argument(help="Run directory, or `latest`.", metavar="RUN")],
     env: Annotated[
         str | None,
-        typer.Option(help="Replay the faults in this environment: `sim`, `process`, `docker` or `ssh`."),
+        typer.Option(
+            help="Replay the faults in this environment: `sim`, `process`, `docker`, `ssh` or `vm`."
+        ),
     ] = None,
     times: Annotated[
         int,
@@ -80,6 +83,17 @@ def replay(
         typer.Option("--break", help="Stop in pdb at this step of a simulated run.", metavar="NODE:STEP"),
     ] = None,
     verbose: VerboseOption = False,
+    until: Annotated[
+        str | None,
+        typer.Option(help="Stop a run of `--env vm` at this time, and open a shell in it.", metavar="TIME"),
+    ] = None,
+    command: Annotated[
+        str | None,
+        typer.Option("--run", help="With --until: run this shell command instead.", metavar="COMMAND"),
+    ] = None,
+    branch: Annotated[
+        bool, typer.Option("--branch", help="Find when the failure of a run of `--env vm` became inevitable.")
+    ] = False,
 ) -> int:
     """Repeat a run. Return the exit code of the worst verdict, or 255 if a simulation diverged from its record."""
     place = None if env is None else one_of_envs(env, "replay: --env")
@@ -87,6 +101,11 @@ def replay(
     folder = run_folder(where.find(run), where).absolute()
     spec, made_by = load_spec(folder)
     simulated = spec.simulated and place in (None, "sim")
+    if until is not None or command is not None or branch:
+        if (place, times, messages, stop_at) != (None, 1, False, None):
+            raise UsageError("replay: --until and --branch cannot be combined with another way to replay")
+        with in_original_directory(made_by):
+            return guest_replay.explore(folder, until, command, is_branching=branch)
     if stop_at is not None:
         return _debug(folder, stop_at, is_plain=(simulated, messages, times) == (True, False, 1))
     if simulated and times > 1:
@@ -115,14 +134,7 @@ def replay(
         say(result.found)
     _say_checkers(result.results, verbose=verbose)
     if not simulated:
-        if result.recorded != result.replayed and not result.spec.simulated:
-            say(
-                "one replay is not conclusive, because timing varies on a real cluster; use --times 10 to "
-                "repeat it and count the verdicts"
-            )
-        how = "in simulation" if result.spec.simulated else f"in real time ({result.spec.env})"
-        say(f"replayed the fault schedule {how}: {result.folder}")
-        return VERDICT_CODES[result.replayed]
+        return _say_real(result)
     if result.identical:
         for name, value in result.sums.items():
             if value:
@@ -132,6 +144,22 @@ def replay(
             say(f"report: {run_report(folder)}")
         return VERDICT_CODES[result.replayed]
     return _report_divergence(result)
+
+
+def _say_real(result: Replayed) -> int:
+    """Say how a run on a real cluster was repeated, and return the exit code of its verdict."""
+    if result.identical is not None:
+        guest_replay.say_comparison(result)
+    elif result.recorded != result.replayed and not result.spec.simulated:
+        say(
+            "one replay is not conclusive, because timing varies on a real cluster; use --times 10 to "
+            "repeat it and count the verdicts"
+        )
+    how = {"sim": "in simulation", "vm": "in the guest"}.get(
+        result.spec.env, f"in real time ({result.spec.env})"
+    )
+    say(f"replayed the fault schedule {how}: {result.folder}")
+    return VERDICT_CODES[result.replayed]
 
 
 def _say_which_code(version: str | None, changed: Sequence[str]) -> None:
@@ -183,11 +211,15 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, ve
 def _count_verdicts(folder: Path, store: Store, env: EnvName | None, times: int, *, verbose: bool) -> int:
     """Replay the faults of a run several times, and print each outcome."""
     verdicts: Counter[Verdict] = Counter()
+    is_exact = True
     for number in range(1, times + 1):
-        result = again(folder, store, env)
+        result = again(folder, store, env, 0 if is_exact else number)
+        is_exact = bool(result.identical)  # else a guest would only repeat its first replay
         verdicts[result.replayed] += 1
         text = f"{number:>4}  {result.replayed}" + (f"  {result.found}" if result.found else "")
         say(f"{text}\n      {result.folder}", STYLES[result.replayed])
+        if result.identical is not None:
+            guest_replay.say_comparison(result)
         _say_checkers(result.results, verbose=verbose)
     counts = ", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common())
     say(f"recorded {result.recorded or 'no verdict'}; {times} replays: {counts}")

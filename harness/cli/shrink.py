@@ -18,6 +18,7 @@ from harness.campaigns.known_failures import first_of_each_kind
 from harness.campaigns.runner import read_journal
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.time_left import left_text
+from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, status_line
 from harness.cli.replay import run_folder
 from harness.diagnosis.console import run_headline
@@ -85,12 +86,15 @@ def shrink(
     _say_others(outcome, folder)
     if smallest is None:
         say(f"found no smaller run that reproduces {outcome.sign} ({tried})")
-        _say_reruns(outcome)
+        _say_reruns(outcome, whole)
         return VERDICT_CODES["unknown"]
     smallest = folder / smallest.relative_to(absolute)
     spec, _ = load_spec(smallest)
     say(f"{outcome.sign} still occurs with {size(spec)} ({tried})")
-    _say_reruns(outcome)
+    _say_reruns(outcome, spec)
+    if spec.env == "vm":
+        with in_original_directory(made_by):
+            guest_replay.say_turning_point(absolute / smallest.relative_to(folder), until)
     run_report(folder)
     _say_diagnosis(folder)
     say(f"again: splitbrain replay {smallest}")
@@ -130,7 +134,7 @@ def say_shrunk(failure: Minimized) -> None:
         page = run_report(failure.smallest if is_second else failure.directory)
         spec, _ = load_spec(failure.smallest)
         say(f"{failure.outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
-        _say_reruns(failure.outcome)
+        _say_reruns(failure.outcome, spec)
     _say_failure_of(run, failure.directory)
     if failure.outcome is not None:
         _say_others(failure.outcome, failure.directory)
@@ -175,10 +179,10 @@ def _say_diagnosis(run: Path) -> None:
             say(f"  {line}")
 
 
-def _say_reruns(outcome: Shrunk) -> None:
+def _say_reruns(outcome: Shrunk, spec: RunSpec) -> None:
     if outcome.reruns:
         say(f"the failure recurred in {outcome.recurred} of {count(outcome.reruns, 'rerun')}")
-    elif outcome.repeats > 1:
+    elif outcome.repeats > 1 and spec.env != "vm":
         say("there was no time to measure how often the failure recurs")
     if outcome.starved:
         say(

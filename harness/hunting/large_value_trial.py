@@ -14,6 +14,7 @@ from harness.errors import UsageError, one_line
 from harness.hunting.space import SearchSpace
 from harness.hunting.trials import trial_of
 from harness.live.leftovers import run_scratch
+from harness.planning.guest import natively
 from harness.planning.plan import make_plan
 from harness.planning.run_options import VALUE_BYTES
 from harness.running.run import Recording
@@ -35,7 +36,7 @@ def obstacle(space: SearchSpace) -> str:
     """Try large values on a new cluster. Return why they cannot be used, or "" if they can."""
     if "requests" in space.system.stated:  # our own SQL client
         return ""
-    spec = trial_of(space.base, WORKLOAD)
+    spec = natively(trial_of(space.base, WORKLOAD))
     options = {**spec.options, VALUE_BYTES.name: SIZE, "workload": {"keys": 1, "cas_percent": 0}}
     try:
         with run_scratch() as folder:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.hunting import bare_quorums, expiry_runs, first_pass, growth, load, pairs, sweeps
+from harness.hunting import bare_quorums, expiry_runs, first_pass, growth, guest_runs, load, pairs, sweeps
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.recipe import Draft, Generated, Recipe
@@ -94,7 +94,7 @@ def _sweep(draft: Draft, _: Stream) -> RunSpec:
 
 
 def _may_hold(draft: Draft) -> bool:
-    return _may_sweep(draft, sweeps.HOLDS) and not draft.hunt.is_saturated
+    return _may_sweep(draft, sweeps.HOLDS) and not draft.hunt.is_saturated and draft.space.base.env != "vm"
 
 
 def _holds(draft: Draft, _: Stream) -> RunSpec:
@@ -111,6 +111,10 @@ def _may_hand_over(draft: Draft) -> bool:
 
 def _may_grow(draft: Draft) -> bool:
     return after_first_pass(draft) and draft.space.stores_large_values
+
+
+def _may_wait_long(draft: Draft) -> bool:
+    return after_first_pass(draft) and bool(guest_runs.outages(draft.space))
 
 
 def _may_vary(draft: Draft) -> bool:
@@ -137,6 +141,7 @@ _LATER = (
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
     Recipe(pairs.RECIPE, pairs.paired_run, 300_000, after_first_pass, pairs.SETS),
+    Recipe(guest_runs.RECIPE, guest_runs.long_outage_run, 200_000, _may_wait_long, guest_runs.SETS),
     Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 250_000, _may_hand_over),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
     Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),

@@ -22,7 +22,7 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families
 from harness.campaigns.side_by_side import RECENT, saturates
-from harness.hunting import first_pass, load, sweeps
+from harness.hunting import first_pass, guest_runs, load, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.maintenance import MaintenanceTurns
@@ -163,6 +163,7 @@ class RealScheduler(Scheduler):
     def _completed(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
         """Choose a new run's keys and maintenance, and give it the time that the system needs."""
         spec = load.contended(spec, self._seed, self._turns[spec.workload, saturates(spec)])
+        spec = guest_runs.paced(self.space, spec)
         if not any(
             map(is_upgrade, spec.disturbances())
         ):  # else load runs and sweeps would test the old version
@@ -196,7 +197,13 @@ class RealScheduler(Scheduler):
 
     def expected_s(self, spec: RunSpec) -> float:
         guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
-        return spec.time_limit + first_pass.waiting_s(spec) + median(self._overheads_s or [guess_s])
+        return self._main_s(spec) + median(self._overheads_s or [guess_s])
+
+    def _main_s(self, spec: RunSpec) -> float:
+        """Return how long the main phase of a run should take."""
+        if spec.env == "vm":
+            return guest_runs.expected_s(guest_runs.paced(self.space, spec))
+        return spec.time_limit + first_pass.waiting_s(spec)
 
     def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
         super().attempt_ended(job, result, shared=shared)
@@ -204,8 +211,7 @@ class RealScheduler(Scheduler):
             return self._excuse(job, result, shared)
         self._risky.started(job.planned)
         if isinstance(result, Entry) and not job.spec.simulated:  # a known failure may be simulated
-            main_s = job.spec.time_limit + first_pass.waiting_s(job.spec)
-            self._overheads_s.append(max(0.0, result.elapsed_s - main_s))
+            self._overheads_s.append(max(0.0, result.elapsed_s - self._main_s(job.spec)))
             self._learn_expiry(job)
         return ""
 

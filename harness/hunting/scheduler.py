@@ -226,6 +226,10 @@ class Scheduler(WorkSource, ABC):
         tried.skipped = self._prepared.skipped
         tried.unconfirmed = self.retries.unconfirmed()
         tried.unconfirmed += [f"{run.why} (see {run.folder})" for run in runs if run.undecided == "starved"]
+        # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
+        tried.unconfirmed += [
+            f"{run.why} (see {run.folder})" for run in runs if (run.env, run.undecided) == ("vm", "run")
+        ]
         if self._load is not None:
             tried.starvation = self._load.starvation([run.use for run in runs if run.use is not None])
         overview = lines(runs, tried, together=True) if is_final else []

@@ -35,6 +35,7 @@ from harness.live.drive import either
 from harness.live.leftovers import run_scratch
 from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
+from harness.planning.guest import natively
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.planning.versions import is_stack
@@ -101,7 +102,7 @@ def try_on_one_cluster(
 
     ``finish`` is awaited after each successful trial. It may use the cluster, and returns whether to end the trials.
     """
-    plans = [make_plan(trial_of(base, workload)) for workload in trials.pending]
+    plans = [make_plan(natively(trial_of(base, workload))) for workload in trials.pending]
     elections, began = Elections(plans[0].roles), time.monotonic()
     leads: list[Lead] = []
 

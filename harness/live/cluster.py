@@ -13,7 +13,7 @@ import msgspec
 
 from checkers.liveness.repairs import AFTER_DISK_ERROR
 from harness.errors import UsageError
-from harness.live import settings
+from harness.live import guest_kernel, settings
 from harness.live.costs import CostMeter
 from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults import disk_events
@@ -159,7 +159,9 @@ class LiveCluster(LiveRuntime):
             proxies.latency = latency
             proxies.arrived = self._router.arrived
         self.counts_all_messages = bool(spec.bin) and self.network is self._carrier
-        is_carried = isinstance(proxies, LinkProxies) or (spec.env == "process" and subject.adapter is None)
+        is_carried = isinstance(proxies, LinkProxies) or (
+            spec.has_local_processes and subject.adapter is None
+        )
         self._cost_meter = CostMeter(members, self.network if is_carried else None)
         self._message_replies = MessageReplies(REPLY_PATTERN.of(spec))
         self._replies = replies or self._message_replies
@@ -218,6 +220,8 @@ class LiveCluster(LiveRuntime):
             await operator.set_up()
         await self._cost_meter.begin()
         self.begin()
+        if guest_kernel.is_running():
+            guest_kernel.tell(f"origin {self.origin_ns}")
 
     async def _start_first(self, member: Member) -> None:
         """Start a node for the first time, and again if it exits and the rules say so. Raises StartError."""

@@ -29,7 +29,8 @@ def cut_off_when(is_over: Callable[[], bool]) -> Iterator[None]:
         _conditions.reset(token)
 
 
-def _check() -> None:
+def check() -> None:
+    """Raise CutOffError if a condition of ``cut_off_when`` holds."""
     if any(is_over() for is_over in _conditions.get()):
         raise CutOffError("the time limit was reached before the run finished")
 
@@ -37,7 +38,7 @@ def _check() -> None:
 async def watch() -> None:
     """Wait until a condition of ``cut_off_when`` holds, and raise CutOffError."""
     while True:
-        _check()
+        check()
         await asyncio.sleep(POLL_S)
 
 
@@ -45,5 +46,5 @@ def sleep(seconds: float) -> None:
     """Wait before a run. Raises CutOffError."""
     until = time.monotonic() + seconds
     while (left_s := until - time.monotonic()) > 0:
-        _check()
+        check()
         time.sleep(min(POLL_S, left_s))

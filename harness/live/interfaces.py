@@ -43,6 +43,8 @@ def _no_packet_relay(_: Subject) -> str:
 
 def _no_fake_clock(subject: Subject) -> str:
     """Return why libfaketime cannot set the clocks of the run's programs, or "" if it can."""
+    if subject.spec.env == "vm":  # the guest's kernel sets them
+        return ""
     if faketime.library() is None:
         return faketime.MISSING
     spec = subject.spec

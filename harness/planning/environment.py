@@ -88,7 +88,7 @@ class Drive(Protocol):
 
 
 class Environment(msgspec.Struct, frozen=True):
-    """A backend that runs clusters: simulation, local processes, containers or SSH hosts."""
+    """A backend that runs clusters: simulation, local processes, containers, SSH hosts or a guest."""
 
     support: Callable[[Subject], Support]
     """Returns the fault interfaces that this environment has for the run's kind of system."""
@@ -97,6 +97,8 @@ class Environment(msgspec.Struct, frozen=True):
     drive: Drive
     one_clock: Callable[[RunSpec], bool] = lambda _: True
     """Returns whether all nodes' trace timestamps come from one clock and can therefore be compared."""
+    execute_elsewhere: Callable[[Any, Path], Any] | None = None
+    """If the whole run happens on another machine: takes its ``Plan`` and directory, and returns its ``Outcome``."""
 
     def faults(self, subject: Subject) -> frozenset[str]:
         """Name the built-in faults that the run could have."""

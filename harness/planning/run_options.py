@@ -23,6 +23,7 @@ BATCH_US_MAX = 1_000_000
 VALUE_BYTES_MAX = 4_000_000
 BYTES_S_MAX = 1 << 40
 SEED_MAX = 1_000_000
+GUEST_MEMORY_RANGE_MB = (256, 1 << 20)
 
 Links = Literal["inside", "gateway"]
 """Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
@@ -51,8 +52,9 @@ THIRD_PARTY_IN_DOCKER = Scope(
 )
 THIRD_PARTY_PROCESSES = Scope(
     "to the processes of third-party systems and Maelstrom nodes",
-    lambda spec, sut: spec.env == "process" and sut.protocol is None,
+    lambda spec, sut: spec.has_local_processes and sut.protocol is None,
 )
+GUEST = Scope("in the environment `vm`", lambda spec, _: spec.env == "vm")
 POLLED = Scope("to third-party systems and Maelstrom nodes", lambda _, sut: "settle_s" not in sut.stated)
 COMPOSE_FILES = Scope("to a Compose file", lambda spec, _: spec.bin is None and is_compose(spec.system))
 WITH_FUNCTIONS = Scope("to runs with drivers or checks", lambda spec, _: bool(spec.functions))
@@ -145,6 +147,11 @@ IMAGE: Option[str | None] = Option("image", IMAGE_NAME, None, THIRD_PARTY_IN_DOC
 LINKS: Option[Links | None] = Option("links", _choice(Links), None, PROTOCOL_IN_DOCKER)
 LINK_FAULTS: Option[LinkFaults] = Option("link_faults", _choice(LinkFaults), "proxies", PROTOCOL_IN_DOCKER)
 REPLY_PATTERN: Option[str | None] = Option("reply_pattern", PATTERN, None, REAL_CLUSTERS)
+VARIABLES: Option[list[str]] = Option(
+    "guest_variables", Kind("a list of names of environment variables", list[str]), [], GUEST
+)
+GUEST_MEMORY_MB = Option("guest_memory_mb", _count(*GUEST_MEMORY_RANGE_MB, "megabytes"), 2048, GUEST)
+GUEST_SEED: Option[int | None] = Option("guest_seed", _count(0, (1 << 63) - 1, "as a seed"), None, GUEST)
 
 OPTIONS: dict[str, Option[Any]] = {
     one.name: one for one in list(globals().values()) if isinstance(one, Option)

@@ -16,6 +16,7 @@ ENVIRONMENTS: dict[str, tuple[str, str]] = {
     "process": ("harness.live.processes.environment", "harness.live.third_party.processes"),
     "docker": ("harness.live.containers.environment", "harness.live.third_party.containers"),
     "ssh": ("harness.live.hosts.environment", "harness.live.hosts.environment"),
+    "vm": ("harness.vm.environment", "harness.vm.environment"),
 }
 """environment name -> (module for built-in systems and Maelstrom binaries, module for third-party systems)"""
 
@@ -132,7 +133,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1), Flag("N", hunt=True)] = 1
     """Seed for the faults and operations (default: random)."""
     env: Annotated[EnvName, Flag("ENV", hunt=True)] = "sim"
-    """Where the nodes run: `sim`, `process`, `docker` or `ssh` (default: `sim` if possible, else `process`)."""
+    """Where the nodes run: `sim`, `process`, `docker`, `ssh` or `vm` (default: `sim` if possible, else `process`)."""
     transport: Annotated[Transport, Flag("NAME", has_default=True)] = "stdio"
     """How processes reach each other: `stdio` (through the harness) or `tcp`."""
     hosts: Annotated[str | None, Flag("FILE", hunt=True)] = None
@@ -164,6 +165,11 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     def simulated(self) -> bool:
         """Whether the run uses the deterministic simulator rather than a real cluster."""
         return self.env == "sim"
+
+    @property
+    def has_local_processes(self) -> bool:
+        """Whether the nodes are processes beside the harness, on this machine or in a guest."""
+        return self.env in ("process", "vm")
 
     @property
     def functions(self) -> list[str]:

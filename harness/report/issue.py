@@ -194,6 +194,7 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
             for place in archive.files_to_fill
         ),
         *["pip install -r requirements.txt"] * bool(archive.requirements),
+        *["splitbrain vm build --download"] * (run.spec.get("env") == "vm"),
     ]
     if not archive.local_objects:
         steps.append(f"splitbrain replay run{times}")

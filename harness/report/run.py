@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
@@ -21,7 +22,7 @@ from harness.planning.fields import command_of
 from harness.planning.spec import RunSpec, known
 from harness.report import assets, render
 from harness.report.tested import tested
-from harness.storage import run_reader
+from harness.storage import guest_file, run_reader
 from harness.storage.gate_origin import change_of
 from harness.storage.provenance import CHECKER_OPTIONS, local_objects, recorded_system, recorded_test
 from harness.storage.redaction import Redactor
@@ -42,6 +43,7 @@ def run_report(folder_: Path) -> Path:
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
     redactor = Redactor([run.folder, Path(str(run.made_by.get("folder", "")))], public=run.nodes())
+    starved = starvation(run.summary, run.results)
     about = render.About(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'unknown')}",
         place=_location(run.folder),
@@ -52,9 +54,7 @@ def run_report(folder_: Path) -> Path:
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
-        notes=[prose.sentence(starved), *run.notes]
-        if (starved := starvation(run.summary, run.results))
-        else run.notes,
+        notes=[*([prose.sentence(starved)] if starved else []), *_turning_point(run.folder), *run.notes],
         tested=tested(run, redactor),
         redactor=redactor,
         replay_command=_replay_command(run, run.folder) if run.spec.get("env", "sim") == "sim" else "",
@@ -203,6 +203,7 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
             f"{what} by {means[family]}" for family in sorted(means) if (what := family_words(family).links)
         ]
         rows.insert(-1, ("Links", "; ".join(done)))
+    rows[-1:-1] = _guest_facts(run.folder)
     if isinstance(skipped := run.summary.get("skipped"), list):
         rows.insert(-1, ("Not checked, because not promised", ", ".join(map(str, skipped))))
     options, system = mapping(spec.get("options")), recorded_system(spec, run.made_by)
@@ -211,6 +212,26 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
     if options:
         rows.insert(-1, ("Options", prose.shorten(prose.compact(options), 300)))
     return rows
+
+
+def _guest_facts(folder: Path) -> list[tuple[str, str]]:
+    """Return what a run in the deterministic guest depends on. A damaged record must not cost the report."""
+    with suppress(UsageError):
+        if (record := guest_file.read(folder)) is not None:
+            return [
+                ("Guest", f"Linux {record.kernel} on {record.cpu}; seed {record.seed}, trace {record.trace}")
+            ]
+    return []
+
+
+def _turning_point(folder: Path) -> list[str]:
+    """Return what branches of the run, and of its smallest version, have shown."""
+    found = []
+    for directory, opening in ((folder, ""), (folder / FOLDER, "In the smallest run: ")):
+        with suppress(UsageError):
+            if (record := guest_file.read(directory)) is not None and record.branchings:
+                found.append(opening + guest_file.turning_point(record.branchings))
+    return found
 
 
 __getattr__ = old_imports.attributes_of(__name__)

@@ -19,8 +19,9 @@ import msgspec
 from checkers.result import Result, Verdict
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError, one_line
+from harness.planning.guest import attempt
 from harness.planning.spec import EnvName, RunSpec, known
-from harness.storage import node_data, provenance
+from harness.storage import guest_file, node_data, provenance
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.user_input import decode, load_yaml
 from nemeses.schedule import Schedule
@@ -55,7 +56,7 @@ class Difference(msgspec.Struct, kw_only=True):
 
 
 class Replayed(msgspec.Struct, kw_only=True):
-    """The outcome of a replay. ``identical`` is None for real clusters, whose runs are not deterministic.
+    """The outcome of a replay. ``identical`` is None for real clusters outside the guest, which never repeat exactly.
 
     ``sums`` maps each output file to its SHA-256. ``restored`` lists the deleted files of the original run that the
     replay recreated. ``other_build`` is true if the original run used a different version of Splitbrain.
@@ -75,6 +76,8 @@ class Replayed(msgspec.Struct, kw_only=True):
     """the reason for the verdict of the replay"""
     results: list[Result] = []
     """the results of the replay, one for each checker"""
+    changed_inputs: list[str] = []
+    """what a guest has taken from its host that differs from the recorded run"""
 
 
 def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
@@ -123,11 +126,12 @@ def recorded_results(folder: Path) -> list[Result]:
         ) from e
 
 
-def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
+def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int = 0) -> Replayed:
     """Repeat the run in ``folder``.
 
     A replay of a simulation is compared with the original. If a real cluster is involved, the replay is stored as a
-    new run. ``env`` overrides the environment in which the recorded faults are executed.
+    new run. ``env`` overrides the environment in which the recorded faults are executed. In the guest, a
+    ``timing`` other than 0 replaces the run's own.
     """
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
@@ -137,12 +141,13 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     real = not spec.simulated or recorded_in != "sim"
     other_build = _is_other_build(made_by)
     planned = recorded_plan(folder, spec.env)
+    planned.spec = attempt(planned.spec, timing)
     recorded = recorded_verdict(folder)
     if real:
         live = store.new(spec.name, spec.seed, latest=False)
         with node_data.bounded(store, live):
             outcome = execute(planned, live)
-        return Replayed(
+        result = Replayed(
             spec=spec,
             recorded=recorded,
             replayed=outcome.verdict,
@@ -151,6 +156,9 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
             found=why(outcome.results, outcome.verdict),
             results=outcome.results,
         )
+        if not timing:
+            _compare_guests(folder, live, result)
+        return result
     with tempfile.TemporaryDirectory(prefix="splitbrain-replay-") as scratch:
         again = Path(scratch)
         outcome = execute(planned, again, report=False)
@@ -168,12 +176,26 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     return result
 
 
+def _compare_guests(folder: Path, again: Path, result: Replayed) -> None:
+    """If both runs were made in a guest, store in ``result`` whether they are the same, and which inputs differ."""
+    recorded, now = guest_file.read(folder), guest_file.read(again)
+    if recorded is None or now is None:
+        return
+    result.identical = recorded.is_repeated_by(now)
+    result.sums = {guest_file.TRACE: now.trace}
+    result.changed_inputs = guest_file.changed_inputs(recorded, now)
+    if not result.identical:
+        result.changed_inputs += guest_file.other_differences(recorded, now)
+
+
 def recorded_plan(folder: Path, env: EnvName | None = None) -> Plan:
     """Return the plan that repeats the run in ``folder``, in its own environment or in ``env``."""
     from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
 
     spec, made_by = load_spec(folder)
     again = msgspec.structs.replace(spec, env=env or spec.env)
+    if again.env == "vm" and (record := guest_file.read(folder)) is not None:
+        return make_plan(again, record.schedule)
     # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
     # schedule.
     is_drawn = spec.simulated and again.simulated and not _is_other_build(made_by)

@@ -114,6 +114,21 @@ def execute(
     started = time.perf_counter()
     planned = run if isinstance(run, Plan) else make_plan(run, schedule)
     planned.points_file = points_file
+    outcome: Outcome
+    if planned.environment.execute_elsewhere is None:
+        outcome = _execute_here(planned, folder, on_progress, started)
+    else:
+        outcome = planned.environment.execute_elsewhere(planned, folder)
+    if report:
+        from harness.report import run_report  # noqa: PLC0415  campaigns of many runs do not need it
+
+        run_report(folder)
+    return outcome
+
+
+def _execute_here(
+    planned: Plan, folder: Path, on_progress: phases.OnProgress | None, started: float
+) -> Outcome:
     recording = Recording(planned, folder)
     recording.make(on_progress)
     ran = time.perf_counter()
@@ -126,12 +141,19 @@ def execute(
         "elapsed_s": round(time.perf_counter() - started, 3),
     }
     outcome = Outcome(merge(results), results, summary, folder, recording.use)
-    _write(outcome, planned.spec.seed)
-    if report:
-        from harness.report import run_report  # noqa: PLC0415  campaigns of many runs do not need it
-
-        run_report(folder)
+    write_outcome(outcome, planned.spec.seed)
     return outcome
+
+
+def describe(planned: Plan, folder: Path) -> None:
+    """Write the specification and the fault schedule of a run."""
+    spec = planned.spec
+    folder.mkdir(parents=True, exist_ok=True)
+    origin = {**made_by(), **named_files(spec), **options_entry(derived_options(planned))}
+    origin |= system_identity(spec, planned.sut)
+    described = {**spec.stored(), "made_by": origin}
+    write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
+    planned.schedule.dump(folder / "schedule.yaml")
 
 
 class Recording:
@@ -146,12 +168,7 @@ class Recording:
         if folder is None:
             gc.collect(0)  # the last run of a series is cheapest to free now, while it is in the CPU's cache
         else:
-            folder.mkdir(parents=True, exist_ok=True)
-            origin = {**made_by(), **named_files(spec), **options_entry(derived_options(planned))}
-            origin |= system_identity(spec, planned.sut)
-            described = {**spec.stored(), "made_by": origin}
-            write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
-            planned.schedule.dump(folder / "schedule.yaml")
+            describe(planned, folder)
         self._planned = planned
         self._folder = folder
         self._trace = TraceFile(b"" if folder is None else folder / "trace.jsonl")
@@ -171,7 +188,7 @@ class Recording:
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
         self._meter: Meter | None = None
-        if folder is not None and not spec.simulated:
+        if folder is not None and spec.env not in ("sim", "vm"):  # neither can lack CPU time
             self._meter = Meter(mark_of(folder), has_containers=spec.env != "process")
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
@@ -335,7 +352,7 @@ def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
     return max(late, default=0.0)
 
 
-def _write(outcome: Outcome, seed: int) -> None:
+def write_outcome(outcome: Outcome, seed: int) -> None:
     """Write ``results.json``, and ``evidence.json`` if there is signed proof of Byzantine behaviour."""
     written = {
         "verdict": outcome.verdict,

@@ -2,6 +2,7 @@
 
 Candidates run side by side. The first that fails becomes the best run, the runs that could not beat it are stopped,
 and its own record yields the next candidates. The best run is repeated, to learn how often it fails.
+In the deterministic guest a repetition would show nothing, so a candidate is tried again only with another timing.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from harness.diagnosis.identity import Identity
 from harness.diagnosis.severity import worst_first
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
+from harness.planning.guest import with_timing
 from harness.planning.plan import is_valid
 from harness.planning.spec import RunSpec
 from harness.running.replay import recorded_results
@@ -86,6 +88,7 @@ class Step:
     begun: Counter[int] = field(default_factory=Counter)
     """the attempts of each candidate by its position; under -1, the reruns"""
     reruns: list[list[str]] = field(default_factory=list)
+    elapsed_s: float = 0.0
 
     def recurred(self, sign: str) -> int:
         return sum(sign in shown for shown in self.reruns)
@@ -114,6 +117,7 @@ class RealSearch:
         checker = sign.partition(":")[0]
         self._sign = f"{checker}:" if failure.of_transactions else sign
         self._scratch, self._until = scratch, until
+        self._is_exact = spec.env == "vm"
         self._steps = [_step(spec, folder, [sign])]
         self._running: dict[Future[Any], _Attempt] = {}
         self._numbered = self.tried = 0
@@ -180,17 +184,24 @@ class RealSearch:
             < (PERSISTENT if not is_small else REPEATS if _has_fewer(one, best.spec) else 1)
         ]
         waiting.sort(key=lambda number: number + RETRY_AFTER * best.begun[number])
-        if best.begun[-1] < RERUNS:
+        if best.begun[-1] < RERUNS and not self._is_exact:
             rounds = left_s / (best.spec.time_limit + overhead_s)
             is_urgent = len(self._steps) > 1 and rounds < (RERUNS if is_small else 2)
             waiting.insert(0 if is_urgent else len(waiting), -1)
         for number in waiting:
             spec = best.spec if number < 0 else best.candidates[number]
-            if spec.time_limit + overhead_s < left_s:
+            if self._expected_s(spec, overhead_s) < left_s:
                 best.begun[number] += 1
-                return spec
+                return (
+                    with_timing(spec, self._numbered) if self._is_exact and best.begun[number] > 1 else spec
+                )
             self.complete = False
         return None
+
+    def _expected_s(self, spec: RunSpec, overhead_s: float) -> float:
+        if self._is_exact:  # a guest is faster or slower than real time
+            return self.best.elapsed_s * min(1.0, spec.time_limit / self.best.spec.time_limit)
+        return spec.time_limit + overhead_s
 
     def _ended(self, attempt: _Attempt, shown: list[str]) -> None:
         self.tried += 1
@@ -226,7 +237,7 @@ def _proof(folder: Path, sign: str) -> Anomaly:
 def _step(spec: RunSpec, folder: Path, signs: list[str]) -> Step:
     candidates = list(filter(is_valid, Failure(spec, folder, _proof(folder, signs[0])).candidates()))
     elapsed_s = float(run_reader.read(folder).summary.get("elapsed_s", 0.0))
-    return Step(spec, folder, signs, candidates, max(0.0, elapsed_s - spec.time_limit))
+    return Step(spec, folder, signs, candidates, max(0.0, elapsed_s - spec.time_limit), elapsed_s=elapsed_s)
 
 
 def _has_fewer(spec: RunSpec, than: RunSpec) -> bool:

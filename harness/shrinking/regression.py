@@ -11,6 +11,7 @@ import msgspec
 from harness.errors import one_line
 from harness.planning.fields import fields_of
 from harness.planning.rounds import rounds_of
+from harness.planning.run_options import GUEST_SEED
 from harness.planning.spec import RunSpec
 from workloads import registry as workloads
 
@@ -34,6 +35,11 @@ _BODY = """\
     outcome = splitbrain.run(**RUN)
     assert "{sign}" not in outcome.signs, outcome.diagnosis
     outcome.assert_valid(allow_unknown=True)  # a minimized run may give some checkers too little to check"""
+_OTHER_TIMINGS = """\
+    # The first seed repeats the failure exactly, but only until the program or the machine changes.
+    for seed in {seeds}:
+        timing = {{"options": RUN.get("options", {{}}) | {{"guest_seed": seed}}}}
+"""
 CONTROL_S, DAY_S = 5.0, 86_400.0
 """the shortest and the longest run without faults"""
 CONTROL_RECOVERIES = 20
@@ -54,7 +60,10 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
     body = _BODY.format(sign=sign)
-    if repeats > 1:
+    if spec.env == "vm":
+        seeds = [spec.options.get(GUEST_SEED.name, spec.seed), *range(1, repeats)]
+        body = _OTHER_TIMINGS.format(seeds=seeds) + indent(body.replace("**RUN", "**RUN | timing"), "    ")
+    elif repeats > 1:
         body = f"    for _ in range({repeats}):\n{indent(body, '    ')}"
     return _TEMPLATE.format(
         what=what.replace("\\", "/").replace('"', "'"),

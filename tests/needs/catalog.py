@@ -84,6 +84,17 @@ def _fuse() -> str:
     return lazyfs.missing()
 
 
+def _guest() -> str:
+    from harness.errors import UsageError  # noqa: PLC0415
+    from harness.vm import build  # noqa: PLC0415
+
+    try:
+        build.cached_kernel()
+    except UsageError as e:
+        return str(e)
+    return ""
+
+
 def _seccomp() -> str:
     from harness.live.third_party import points  # noqa: PLC0415
 
@@ -146,6 +157,7 @@ NEEDS = {
         packages=("faketime",), includes=("cc",), hidden={"SPLITBRAIN_LIBFAKETIME": "{}"}, missing=_faketime
     ),
     "fuse": Need(("fusermount3",), ("fuse3",), privileged=True, missing=_fuse),
+    "guest": Need(includes=("ip", "iptables"), missing=_guest),
     "loop": Need(
         ("mkfs.ext4", "mkfs.xfs", "mount", "umount"),
         ("e2fsprogs", "xfsprogs"),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
+from harness.diagnosis.identity import Identity
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline
 from harness.gating.attribution import (
+    ALONE,
     BASE,
     CHANGE,
     MIXED,
@@ -19,8 +21,10 @@ from harness.gating.attribution import (
     Round,
 )
 from harness.gating.real.changed_files import IGNORED_FILE
+from harness.gating.real.rare_failures import made_frequent
 from harness.gating.real.runs import Runs
 from harness.gating.real.subject import Subject
+from harness.planning.guest import with_timing
 from nemeses.phrases import count, listing
 
 NAMES_MAX = 3
@@ -54,6 +58,21 @@ class Attribution(Experiment):
         self._note = note
         self._latest: Sequence[Outcome] = ()
 
+    def examine(
+        self, run: Outcome, arms: Sequence[str] = ALONE, same: Mapping[str, Outcome] = {}
+    ) -> list[Case]:
+        if (
+            run.spec.env == "vm"
+            and self.has_base
+            and not any(map(self._base_had, map(run.failure, run.anomalies)))
+        ):
+            self._note(f"trying {run.anomalies[0]} with other timings")
+            run = made_frequent(run, self._runs)
+        return super().examine(run, arms, same)
+
+    def _base_had(self, failure: Identity) -> bool:
+        return any(run.has(failure) for run in self._of_base)
+
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute as many rounds at once as the machine has room for."""
         if not (self.has_base and self._runs.has_time()):
@@ -66,7 +85,7 @@ class Attribution(Experiment):
         subject = self._subject
         specs = {BASE: subject.on_base(run.spec), CHANGE: subject.on_change(run.spec)}
         specs[MIXED] = subject.unmarked(run.spec)
-        named = {f"{arm}-{number + 1}": specs[arm] for number in numbers for arm in arms}
+        named = {f"{arm}-{number + 1}": with_timing(specs[arm], number) for number in numbers for arm in arms}
         self._latest = self._runs.execute(named, 2 * max(1, pairs), len(arms))
         ended = dict(zip(named, self._latest, strict=True))
         return [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]

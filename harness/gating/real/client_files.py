@@ -10,6 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
 
+from harness.vm import inputs
 from splitbrain_loader.names import ROOT
 
 T = TypeVar("T")
@@ -19,6 +20,7 @@ HARNESS = str(ROOT / "harness") + os.sep
 def observed(search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
     """Return a run's result, and the files that this worker has read. It imports from a ``search_path`` first."""
     sys.path[:] = dict.fromkeys((*search_path, *sys.path))
+    inputs.search_path[:] = search_path
     opened = _opened()
     result = execute()
     modules = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))

@@ -19,6 +19,7 @@ from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
 from harness.hunting.load import PATIENCE_S
 from harness.hunting.space import SearchSpace
+from harness.planning.guest import natively
 from harness.planning.run_options import COUNT_SYNCS, SETTLING_S
 from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
@@ -43,7 +44,7 @@ def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
     options: dict[str, object] = {COUNT_SYNCS.name: True} if counts_syncs else {}
     if spec.functions:
         options[SETTLING_S.name] = 1.0
-    return replace(spec, options=options | spec.options)
+    return natively(replace(spec, options=options | spec.options))
 
 
 def add_pair(bench: Bench, seed: int) -> None:

@@ -19,6 +19,7 @@ from harness.hunting import bare_quorums
 from harness.hunting.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.first_runs import telling
 from harness.hunting.space import runnable
+from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
 from harness.storage import logs
 from harness.storage.store import slug
@@ -108,7 +109,9 @@ class Deployments:
 
     def _passes_alone(self, run: Run) -> bool:
         alone = self._bench.subject.on_change(run.spec)
-        controls = self._bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
+        controls = self._bench.runs.execute(
+            {f"change-{number}": with_timing(alone, number) for number in range(CONTROLS)}
+        )
         return not any(one.anomalies or one.unknown for one in controls)
 
     def answer(self, unmixed: Iterable[Run]) -> Answer:

@@ -34,7 +34,7 @@ def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path,
         found.findings.append(Finding(text="Not tested by any run:", level="warning", details=missing))
     if unread := subject.evidence.unread() if subject.evidence else []:
         found.weak.append(f"no build, node or client was seen to read {listing(unread, FILES_MAX)}")
-        if subject.evidence and not subject.evidence.is_traced and subject.spec.env == "process":
+        if subject.evidence and not subject.evidence.is_traced and subject.spec.has_local_processes:
             found.weak.append("the nodes' modules could not be observed, which needs seccomp and Linux 5.19")
     return found
 

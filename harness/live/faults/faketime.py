@@ -139,11 +139,14 @@ class FakeClock:
         self._child: subprocess.Popen[bytes] | None = None
         self._at_set: Reading | None = None
         self._lock = threading.Lock()
-        folder.mkdir(parents=True, exist_ok=True)
+        self._prepare()
+
+    def _prepare(self) -> None:
+        self.folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
         self._reads.touch()
         self._reads.chmod(0o666)  # the node may run as another user
-        self._fix = (folder / clock_shim.NAME).absolute() if clock_shim.compiled() else None
+        self._fix = (self.folder / clock_shim.NAME).absolute() if clock_shim.compiled() else None
         if self._fix is not None and not self._fix.exists():
             self._fix.write_bytes(clock_shim.compiled())
 
@@ -184,10 +187,13 @@ class FakeClock:
             await cancel_all([self._drifting])
             self._drifting = None
         self._offset_ns, self._rate_ppm, self._since_ns = offset_ns, rate_ppm, time.monotonic_ns()
-        self._write(offset_ns)
-        if rate_ppm:
-            self._drifting = asyncio.get_running_loop().create_task(self._drift())
+        self._apply()
         self._at_set = await self.read()
+
+    def _apply(self) -> None:
+        self._write(self._offset_ns)
+        if self._rate_ppm:
+            self._drifting = asyncio.get_running_loop().create_task(self._drift())
 
     async def error(self) -> tuple[int, int]:
         """Measure and return the fake clock's offset in ns and its drift in ppm since it was last set."""

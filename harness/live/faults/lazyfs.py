@@ -47,6 +47,11 @@ def missing() -> str:
     """Return why FUSE cannot be used on this machine, or "" if it can."""
     if not os.access(DEVICE, os.R_OK | os.W_OK):
         return f"cannot open {DEVICE}"
+    return missing_programs()
+
+
+def missing_programs() -> str:
+    """Return which program or package for FUSE is missing, or "" if none is."""
     if shutil.which("fusermount3") is None:
         return NO_FUSERMOUNT
     if find_spec("mfusepy") is None:

@@ -13,7 +13,7 @@ from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.costs import counts_syncs
 from harness.live.drive import drive
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.guest_clock import clock_for
 from harness.live.faults.lazyfs import Lossy, sweep
 from harness.live.interfaces import MAELSTROM_PROCESSES, PROTOCOL_PROCESSES
 from harness.live.links.tcp_proxies import LinkProxies
@@ -85,7 +85,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         home = node_folder(folder, name)
         process = partial(ProcessRunner, name, home, reaper=reaper, points=points)
         if spec.bin is not None:
-            clock = FakeClock(home, uses_stdio=True) if fake_clock else None
+            clock = clock_for(spec, home, uses_stdio=True) if fake_clock else None
             disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
             binary = Binary(spec.bin, spec.args, spec.upgrade_from, spec.version)
             runner = process(

@@ -4,7 +4,8 @@
     python -m tests.harness.witness.sample '^protocol/sim' --schedule 'kill n0 0.5-4; kill n0 1-1.5'
 
 REGEX selects setups by name. Each gets every rule alone, the fixed overlaps, and generated schedules. The exit code
-is 1 if a schedule disagrees. All setups together need root, FUSE, libfaketime, sshd and the image splitbrain-base.
+is 1 if a schedule disagrees. All setups together need root, FUSE, libfaketime, sshd, the image splitbrain-base and
+the guest's kernel.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def once(setup: Setup, schedule: str, parent: Path) -> list[Disagreement]:
 def confirmed(setup: Setup, schedule: str, parent: Path) -> list[Disagreement]:
     """Return a schedule's disagreements. Those that a busy machine could cause must repeat in a second run."""
     found = once(setup, schedule, parent)
-    if setup.env == "sim" or all(one.is_certain for one in found):
+    if setup.env in ("sim", "vm") or all(one.is_certain for one in found):
         return found
     again = {other[:2] for other in once(setup, schedule, parent)}
     kept = [one for one in found if one.is_certain or one[:2] in again]

@@ -44,7 +44,8 @@ class Setup(NamedTuple):
 
     @property
     def column(self) -> Column:
-        return next(c for c in COLUMNS if c.system == self.system and self.env in c.environments)
+        env = "process" if self.env == "vm" else self.env
+        return next(c for c in COLUMNS if c.system == self.system and env in c.environments)
 
     def rules(self) -> list[str]:
         """Name the rules whose faults work here. A start that some faults miss gets only these, and kills."""
@@ -80,6 +81,7 @@ SETUPS = {
             # A restart replaces a container, and so always loses the files outside its data directory.
             if (env, start) != ("docker", "files-elsewhere")
         ),
+        *(Setup(system, "vm") for system in (CLIENT, MAELSTROM)),
     )
 }
 

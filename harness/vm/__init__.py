@@ -1,0 +1,1 @@
+"""The environment ``vm``: executes a whole run in a deterministic guest (README.md)."""
