@@ -159,10 +159,10 @@ def test_shrinking_needs_no_reruns_and_reports_whether_timing_matters(call: Call
 @pytest.mark.needs("etcd")
 def test_a_clock_fault_reaches_a_go_program(call: Call) -> None:
     fault = {"start_ms": 1000, "stop_ms": 3000, "family": "clock", "shape": "jump", "target": "all"}
-    fault["parameters"] = {"offset_ms": 3_600_000}
+    fault["parameters"] = {"offset_ms": 300_000}
     kill = {"start_ms": 1500, "stop_ms": 1600, "family": "kill", "shape": "all", "target": "all"}
     Path("faults.json").write_text(json.dumps({"format": 1, "faults": [fault, kill]}))
     called = call("test", "--system=etcd", "--nodes=1", *BRIEF, "--time-limit=8", "--schedule=faults.json")
     assert called.code == 0, called
     log = Path("store/latest/nodes/n0/stderr.log").read_text()
-    assert all(f"2027-01-01{hour}" in log.replace(" ", "T") for hour in ("T00:", "T01:"))
+    assert all(f"2027-01-01T00:{minute}" in log.replace(" ", "T") for minute in ("01", "06"))
