@@ -28,7 +28,7 @@ RECORD = GuestRecord(
     cpu="c1",
     schedule=Schedule(),
     variables={"PATH": "a"},
-    files={"/bin/server": "a", "/project/": "a", "/old": "a"},
+    files={"/project/server": "a", "/project/": "a", "/old": "a"},
 )
 
 
@@ -147,12 +147,12 @@ def test_only_declared_variables_reach_the_guest(monkeypatch) -> None:
 
 
 def test_changed_inputs_are_named_before_other_differences() -> None:
-    files_now = {"/bin/server": "b", "/project/": "b", "/new": "a"}
+    files_now = {"/project/server": "b", "/project/": "b", "/new": "a"}
     now = replace(RECORD, cpu="c2", variables={"PATH": "a", "NEW": "a"}, files=files_now)
     assert guest_file.changed_inputs(RECORD, RECORD) == guest_file.other_differences(RECORD, RECORD) == []
     cpu, *others = guest_file.changed_inputs(RECORD, now)
     assert mentions(cpu, "CPU", "c1", "c2")
-    assert others == ["$NEW", "/bin/server"]
+    assert others == ["$NEW", "/project/server"]
     assert [text.split()[0] for text in guest_file.other_differences(RECORD, now)] == [
         "/new",
         "/old",
