@@ -15,8 +15,8 @@ from harness.vm.source import VERSION
 
 def register(app: typer.Typer) -> None:
     group = typer.Typer(help="Build the kernel that `--env vm` needs.", rich_markup_mode=None)
-    group.command("build")(build)
-    group.command("name")(name)
+    for command in (build, name):
+        group.command(short_help=command.__doc__)(command)
     app.add_typer(group, name="vm")
 
 

@@ -148,7 +148,10 @@ LINKS: Option[Links | None] = Option("links", _choice(Links), None, PROTOCOL_IN_
 LINK_FAULTS: Option[LinkFaults] = Option("link_faults", _choice(LinkFaults), "proxies", PROTOCOL_IN_DOCKER)
 REPLY_PATTERN: Option[str | None] = Option("reply_pattern", PATTERN, None, REAL_CLUSTERS)
 VARIABLES: Option[list[str]] = Option(
-    "guest_variables", Kind("a list of names of environment variables", list[str]), [], GUEST
+    "guest_variables",
+    Kind("a list of one or more names of environment variables", Annotated[list[str], Meta(min_length=1)]),
+    [],
+    GUEST,
 )
 GUEST_MEMORY_MB = Option("guest_memory_mb", _count(*GUEST_MEMORY_RANGE_MB, "megabytes"), 2048, GUEST)
 GUEST_SEED: Option[int | None] = Option("guest_seed", _count(0, (1 << 63) - 1, "as a seed"), None, GUEST)

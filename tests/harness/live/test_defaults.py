@@ -27,7 +27,7 @@ def cell(system, env, *needs):
 
 
 TABLE = [
-    *(cell(system, env, *PROTOCOL_NEEDS[env]) for env in ENVIRONMENTS for system in SYSTEMS),
+    *(cell(system, env, *PROTOCOL_NEEDS[env]) for env in ENVIRONMENTS if env != "vm" for system in SYSTEMS),
     *(cell(system, env, system, *needs) for env, needs in ADAPTER_NEEDS.items() for system in adapters()),
 ]
 

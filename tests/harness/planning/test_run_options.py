@@ -44,6 +44,9 @@ VALUES = {
     "links": "gateway",
     "link_faults": "proxies",
     "reply_pattern": "COMMIT",
+    "guest_variables": ["JAVA_HOME"],
+    "guest_memory_mb": 512,
+    "guest_seed": 3,
 }
 """a valid value of each option"""
 EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst", "value_bytes"}
@@ -71,6 +74,11 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
         ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
         ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}),
+        (
+            {"env": "vm", "system": "redis"},
+            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}
+            | {"guest_variables", "guest_memory_mb", "guest_seed"},
+        ),
         (
             {"env": "docker", "system": "redis", "always": ["checks.py:sound"]},
             {*THIRD_PARTY, "base_image", "image", "eventually_s", "settling_s", "check_timeout_s"},

@@ -25,7 +25,7 @@ def test_only_planning_and_the_environments_know_the_kind_of_system():
     asking = [
         f"{path.relative_to(HARNESS)}: {found[0]}"
         for path in HARNESS.rglob("*.py")
-        if path.relative_to(HARNESS).parts[0] not in ("planning", "sim", "live")
+        if path.relative_to(HARNESS).parts[0] not in ("planning", "sim", "live", "vm")
         if (found := KIND.search(path.read_text()))
     ]
     assert asking == []
