@@ -27,7 +27,7 @@ STAMPS = {
     "KBUILD_BUILD_HOST": "guest",
     "KBUILD_BUILD_VERSION": "1",
 }
-"""With these, the same compiler builds the same kernel everywhere."""
+"""These keep the date and the machine of a build out of the kernel's version string."""
 
 
 def require_supported_host() -> None:

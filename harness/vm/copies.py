@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import compileall
 import sys
+import sysconfig
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from importlib import import_module
@@ -19,6 +20,8 @@ from harness.vm import build, inputs, messages
 from harness.vm.machine import Machine
 from harness.vm.messages import Kind, Order, Request
 from splitbrain_loader.names import ROOT
+
+LIBRARIES = ("stdlib", "purelib", "platlib")
 
 _idle: list[Machine] = []
 
@@ -68,12 +71,16 @@ def _booted(memory_mb: int) -> Machine:
 
 
 def _write_bytecode() -> None:
-    """Compile the modules that the guest imports. It would do so at each boot, until the host happened to."""
+    """Compile the modules that the guest imports. It would do so at each boot, until the host happened to.
+
+    The user's own modules are left alone, because a gate must not change the working tree.
+    """
+    installed = tuple(f"{directory}/" for directory in {sysconfig.get_path(name) for name in LIBRARIES})
     for module in ("warm", "guest.init", "guest.inspector", "guest.runner"):
         import_module(f"{__package__}.{module}")
     for package in PACKAGES:
         compileall.compile_dir(ROOT / package, quiet=2)
     for loaded in list(sys.modules.values()):
         file = getattr(loaded, "__dict__", {}).get("__file__")
-        if isinstance(file, str) and file.endswith(".py"):
+        if isinstance(file, str) and file.endswith(".py") and file.startswith(installed):
             compileall.compile_file(file, quiet=2)

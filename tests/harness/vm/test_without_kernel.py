@@ -5,7 +5,9 @@ from __future__ import annotations
 import hashlib
 import platform
 import re
+import sys
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 import yaml
@@ -223,3 +225,14 @@ def test_the_generated_workflow_caches_the_kernel(call: Call) -> None:
     wanted = ("vm name", "cache/restore", "vm build", "cache/save", "--env vm")
     assert [word for text in said for word in wanted if word in text] == list(wanted)
     refused(call("init", "--system", "raft", "--env", "vm"), "--env")
+
+
+def test_a_boot_writes_no_bytecode_beside_the_users_modules(call: Call, monkeypatch) -> None:
+    Path("own_module.py").touch()
+    module = ModuleType("own_module")
+    module.__file__ = str(Path("own_module.py").absolute())
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    build.kernel_path().parent.mkdir(parents=True)
+    build.kernel_path().touch()
+    assert "cannot start" in call("test", "--bin", NODE, "--env", "vm").err
+    assert not Path("__pycache__").exists()
