@@ -17,9 +17,9 @@ from harness.campaigns.known_failures import FIRST, of_systems, remember
 from harness.campaigns.limits import Limits
 from harness.campaigns.workload_totals import overall, tolerated_lines
 from harness.errors import HarnessError, UsageError
-from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.attribution import OLD_FAILURES
+from harness.gating.cause import explanation
 from harness.gating.edits import Edit
 from harness.gating.floor import ExtraTime, Floor
 from harness.gating.origin import Origins
@@ -276,7 +276,7 @@ def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: 
         return Finding(text=text, details=details, run=str(directory))
     if smallest is not None and not hunter.origins.fails_on_base(small := load_spec(smallest)[0]):
         spec = small
-    found = cause.explain(spec, entry.sign, inquiry.base, changed, time.monotonic() + EXPLAIN_S)
+    found = explanation.explain(spec, entry.sign, inquiry.base, changed, time.monotonic() + EXPLAIN_S)
     return Finding(
         text=f"New failure: {entry.sign}.",
         details=[*details, *found.lines()],

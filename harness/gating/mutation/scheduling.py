@@ -16,7 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 
 from harness.campaigns.hunt_coverage import ShortRuns
-from harness.gating.mixtures import entry_files, mirror
+from harness.gating.cause.mixtures import entry_files, mirror
 from harness.gating.mutation.outcomes import Outcome, outcome_of
 from harness.gating.mutation.search import FIRST_REPLAYS, Search
 from harness.gating.mutation.selection import Target

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.diagnosis.case import of_run
-from harness.gating.mixtures import entry_files, mirror
+from harness.gating.cause.mixtures import entry_files, mirror
 from harness.gating.mutation.survey import shuffled
 from harness.gating.origin import in_version
 from harness.hunting.execute_short_runs import batch

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.diagnosis.severity import signs
-from harness.gating.cause import Cause, explain
+from harness.gating.cause.explanation import Cause, explain
 from harness.gating.edits import edits
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
+from harness.gating.cause.hunks import FIELDS, Change, Hunk
 from harness.gating.edits import Function, is_docstring
-from harness.gating.hunks import FIELDS, Change, Hunk
 from harness.planning.renames import bound_in, name_of, names_in, walk
 
 Group = frozenset[Hunk]

@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from harness.gating.mixtures import Mixtures, OutOfTimeError, Setup, Step, Trial
-from harness.gating.related_hunks import Group
+from harness.gating.cause.mixtures import Mixtures, OutOfTimeError, Setup, Step, Trial
+from harness.gating.cause.related_hunks import Group
 from harness.planning.spec import MS, RunSpec
 from harness.sim.step_faults import tag_of
 from nodes import kernel

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.severity import signs
-from harness.gating.hunks import Change, Hunk
+from harness.gating.cause.hunks import Change, Hunk
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.version_loader import unload

@@ -20,7 +20,7 @@ from harness.planning.renames import adopt_names, functions, names_in
 
 FIELDS = "<fields>"
 """in place of a field's name: all fields of a class that has lost or reordered some"""
-_SWITCH = "__import__('sys').modules['harness.gating.mixtures'].SWITCH.is_on()"
+_SWITCH = "__import__('sys').modules['harness.gating.cause.mixtures'].SWITCH.is_on()"
 
 
 @dataclass(eq=False)

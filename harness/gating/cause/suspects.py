@@ -14,9 +14,9 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from harness.gating.hunks import Change, Hunk
-from harness.gating.mixtures import Mixtures, OutOfTimeError, Setup, Trial
-from harness.gating.related_hunks import Group, groups, suppliers, with_new_logic
+from harness.gating.cause.hunks import Change, Hunk
+from harness.gating.cause.mixtures import Mixtures, OutOfTimeError, Setup, Trial
+from harness.gating.cause.related_hunks import Group, groups, suppliers, with_new_logic
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

@@ -12,12 +12,12 @@ import msgspec
 from checkers.formatting import seconds
 from harness.errors import UsageError, one_line
 from harness.gating.answers import Place
+from harness.gating.cause.harmful_step import Moment, harmful_step
+from harness.gating.cause.hunks import FIELDS, Change, Hunk
+from harness.gating.cause.mixtures import Mixtures, OutOfTimeError, Setup
+from harness.gating.cause.related_hunks import with_new_logic
+from harness.gating.cause.suspects import Suspects, UndecidedError
 from harness.gating.edits import Edit
-from harness.gating.harmful_step import Moment, harmful_step
-from harness.gating.hunks import FIELDS, Change, Hunk
-from harness.gating.mixtures import Mixtures, OutOfTimeError, Setup
-from harness.gating.related_hunks import with_new_logic
-from harness.gating.suspects import Suspects, UndecidedError
 from harness.planning.spec import RunSpec
 from harness.planning.versions import former_file, root_of, source_of, tree_of
 
