@@ -25,7 +25,7 @@ from pathlib import Path
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
 from harness.old_imports import attributes_of
 from harness.storage.ownership import return_at_exit
-from harness.storage.store import DEFAULT_STORE, utc_now, write_atomic
+from harness.storage.store import create_root, default_root, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
 
 GROUPS = {
@@ -142,7 +142,7 @@ def _store(argv: Sequence[str]) -> Path:
     """Return the results directory given by ``--store``, or the default."""
     named = [after for word, after in pairwise(argv) if word == "--store"]
     named += [word.removeprefix("--store=") for word in argv if word.startswith("--store=")]
-    return Path([os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE, *named][-1])
+    return Path(named[-1]) if named else default_root()
 
 
 def _crash(error: Exception, argv: Sequence[str]) -> int:
@@ -157,7 +157,7 @@ def _crash(error: Exception, argv: Sequence[str]) -> int:
     folder = _store(argv)
     path = folder / f"crash-{utc_now()}-{os.getpid()}.txt"
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        create_root(folder)
         write_atomic(path, "".join(traceback.format_exception(error)))
         where = f"; the traceback is in {path}"
     except OSError:

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated
 
@@ -16,25 +13,27 @@ from harness import compiled
 from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
 from harness.storage.opening import open_store
 from harness.storage.store import DEFAULT_STORE
-from splitbrain_io.console import console, say, say_error
+from splitbrain_io.console import console, detail, say, say_error, verbosity
+from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
 
 __all__ = [
     "DEFAULT_STORE",
+    "PROGRESS_INTERVAL_S",
     "STYLES",
     "StoreOption",
     "VerboseOption",
     "checker_lines",
     "console",
+    "detail",
     "open_store",
     "result_lines",
     "say",
     "say_error",
     "say_results",
+    "status_line",
 ]
 
 
-PROGRESS_INTERVAL_S = 30
-"""seconds between two lines of progress where there is no terminal"""
 StoreOption = Annotated[
     Path,
     typer.Option(
@@ -64,9 +63,23 @@ SummaryOption = Annotated[
     Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
 ]
 NoShrinkOption = Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")]
+
+
+def _set_verbosity(context: typer.Context, verbose: bool) -> bool:
+    context.find_root().with_resource(verbosity(verbose=verbose))
+    return verbose
+
+
 VerboseOption = Annotated[
-    bool, typer.Option("--verbose", "-v", help="Print every checker's result and proofs.")
+    bool,
+    typer.Option(
+        "--verbose",
+        "-v",
+        callback=_set_verbosity,
+        help="Also print the details that are otherwise left to the report.",
+    ),
 ]
+"""turns ``detail`` on until the command ends"""
 
 
 def say_if_uncompiled() -> None:
@@ -77,21 +90,3 @@ def say_if_uncompiled() -> None:
     is_clone = (root / "Makefile").is_file()
     remedy = f"run `make setup` in {root}" if is_clone else "install it from source without SPLITBRAIN_PURE"
     say(f"Splitbrain is running uncompiled. For the faster build, {remedy} (needs a C compiler).")
-
-
-@contextmanager
-def status_line(first: str) -> Iterator[Callable[[str], None]]:
-    """Yield a function that shows progress: in a status line on a terminal, else in periodic lines."""
-    screen, last = console(), time.perf_counter()
-
-    def periodically(text: str) -> None:
-        nonlocal last
-        if time.perf_counter() - last > PROGRESS_INTERVAL_S:
-            last = time.perf_counter()
-            say(text)
-
-    if screen.is_terminal:
-        with screen.status(first) as status:
-            yield status.update
-    else:
-        yield periodically

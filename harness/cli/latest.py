@@ -1,14 +1,14 @@
-"""Lets a command that reads a file take the word ``latest`` instead."""
+"""Lets a command that reads a file take a run's id or the word ``latest`` instead."""
 
 from __future__ import annotations
 
-import os
 import sys
 from contextlib import redirect_stdout
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.storage.store import DEFAULT_STORE, DROPPED, Store
+from harness.storage.run_ids import ID
+from harness.storage.store import DROPPED, Store, default_root
 
 
 def latest_run(given: Path, needed: str, store: Path | None) -> Path | None:
@@ -16,20 +16,21 @@ def latest_run(given: Path, needed: str, store: Path | None) -> Path | None:
 
     Raises UsageError if there is no run, or if it lacks the file ``needed``.
     """
-    if str(given) != "latest" or given.exists():
+    name = str(given)
+    if not (name == "latest" or ID.fullmatch(name)) or given.exists():
         return None
     from harness.cli.replay import run_folder  # noqa: PLC0415 (`check FILE` must start quickly)
 
-    where = Store(store or Path(os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE))
+    where = Store(store or default_root())
     with redirect_stdout(sys.stderr):  # standard output may be JSON or a history
-        directory = run_folder(where.find("latest"), where)
+        directory = run_folder(where.find(name), where)
     if not (directory / needed).is_file():
-        hint = "; restore it with: splitbrain replay latest" if needed in DROPPED else ""
+        hint = f"; restore it with: splitbrain replay {name}" if needed in DROPPED else ""
         raise UsageError(f"{directory}: this run has no {needed}{hint}")
     return directory
 
 
 def file_or_latest(given: Path, name: str, store: Path) -> Path:
-    """Return the file ``given``, or for ``latest`` that run's file ``name``."""
+    """Return the file ``given``, or for an id or ``latest`` that run's file ``name``."""
     directory = latest_run(given, name, store)
     return given if directory is None else directory / name

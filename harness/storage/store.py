@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -19,6 +20,7 @@ from pathlib import Path
 
 from harness.errors import UsageError
 from harness.storage.ownership import return_at_exit
+from harness.storage.run_ids import ID, run_id, store_of, with_id
 
 DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
@@ -105,6 +107,33 @@ def followed(path: Path) -> Path:
     return path
 
 
+def default_root() -> Path:
+    """Return the store that a command uses without ``--store``."""
+    return Path(os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE)
+
+
+def short_path(path: Path) -> Path:
+    """Return ``path`` relative to the working directory, if it is inside."""
+    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+
+
+def run_argument(directory: Path) -> str:
+    """Return the words that name a run in a suggested command: its id, with ``--store`` if that is needed."""
+    name, store = run_id(directory), store_of(directory)
+    if name is None or store is None:
+        return shlex.quote(str(directory))
+    if store.is_relative_to(default_root().resolve()):
+        return name
+    return shlex.join([name, "--store", str(short_path(store))])
+
+
+def create_root(root: Path) -> None:
+    """Create a store that git ignores. A directory that exists may have the user's files, and is left as it is."""
+    if not root.exists():
+        root.mkdir(parents=True, exist_ok=True)
+        (root / ".gitignore").write_bytes(b"*\n")
+
+
 class Store:
     """A folder of runs and campaigns. ``root`` is created when something is written."""
 
@@ -119,6 +148,7 @@ class Store:
         stamp = f"{utc_now()}-{seed}"
         try:
             missing = [one for one in (self.root, parent) if not one.exists()]
+            create_root(self.root)
             parent.mkdir(parents=True, exist_ok=True)
             for n in count(1):
                 folder = parent / (stamp if n == 1 else f"{stamp}.{n}")
@@ -162,7 +192,7 @@ class Store:
         return sorted(found, key=lambda p: (p.name[:16], p.stat().st_mtime_ns, p.name), reverse=True)
 
     def find(self, text: str) -> Path:
-        """Resolve a run or campaign folder given as a path, a path relative to the store, or ``latest``."""
+        """Resolve a run or campaign folder given as a path, a path relative to the store, ``latest`` or an id."""
         for given in (Path(text), self.root / text):
             path = followed(given)
             folder = (
@@ -174,5 +204,18 @@ class Store:
             raise UsageError(
                 f"{self.root}: the store has no runs yet; run a test first, or specify a run directory"
             )
+        if ID.fullmatch(text) and not Path(text).exists():
+            return self._find_id(text)
         what = "contains neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
-        raise UsageError(f"{text}: {what}; expected a run directory, or `latest`")
+        raise UsageError(f"{text}: {what}; expected a run directory, a run's id, or `latest`")
+
+    def _find_id(self, start: str) -> Path:
+        found = sorted(with_id(self.root, start, {RUN_FILE, CAMPAIGN_FILE}))
+        if not found:
+            raise UsageError(
+                f"{start}: no such path, and no run in {self.root} has this id; name its store with --store"
+            )
+        if len(found) > 1:
+            choices = ", ".join(f"{run_id(one)} ({one})" for one in found)
+            raise UsageError(f"{start}: this id is ambiguous; expected one of {choices}")
+        return found[0]
