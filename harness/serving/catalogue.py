@@ -191,9 +191,12 @@ class Catalogue:
         self._reader.shutdown()
 
     def view(self, patience_s: float = PATIENCE_S) -> View:
-        """Start a rescan, wait up to ``patience_s`` for it, and return the current snapshot."""
+        """Start a rescan, wait up to ``patience_s`` for it, and return the current snapshot.
+
+        Callers share only a scan that has not begun, because one that has may miss what was stored since.
+        """
         with self._lock:
-            if self._under_way is None or self._under_way.done():
+            if self._under_way is None or self._under_way.running() or self._under_way.done():
                 self._under_way = self._reader.submit(self._refresh)
             under_way = self._under_way
         wait([under_way], patience_s)

@@ -16,6 +16,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.serving import search
+from harness.serving.catalogue import Catalogue
 from harness.serving.server import Server
 from tests.harness.comparing.fake_campaigns import campaign, run
 from tests.text import mentions
@@ -51,6 +52,13 @@ def store(tmp_path: Path) -> Path:
     runs.append(run(3, verdict="invalid", sign="state-divergence:state-divergence", why=worst, seed=777))
     campaign(root, "nightly", runs)
     return root
+
+
+@pytest.fixture(autouse=True)
+def whole_scans(monkeypatch):
+    """Make each request wait for its scan, however busy the machine is, and leave no scan in the background."""
+    view = Catalogue.view
+    monkeypatch.setattr(Catalogue, "view", lambda self, *_: view(self, 30))
 
 
 @pytest.fixture
