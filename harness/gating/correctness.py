@@ -15,6 +15,7 @@ from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import FIRST, of_systems, remember
 from harness.campaigns.limits import Limits
+from harness.campaigns.runner import TREND_FILE
 from harness.campaigns.workload_totals import overall, tolerated_lines
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry, headline
@@ -48,7 +49,6 @@ BATCH_S = 5.0
 """below its floor, a hunt gets extra time once it has less than this"""
 DIFFERING_MIN, CPU_SHARE_MIN = 10, 0.5
 """a pass is weak if fewer runs reached a difference from the base, or if the runs got less of their CPU time"""
-NO_FLOOR = Floor()
 LONG_LIMITS = Limits(real_s=180)
 SHRINK_S, EXPLAIN_S = 12.0, 30.0
 """the most time that a new failure takes after the hunt"""
@@ -65,7 +65,6 @@ class ChangeHunter:
         base_is_complete: bool,
         is_new: bool,
         changed: Sequence[Edit] = (),
-        floor: Floor = NO_FLOOR,
     ) -> None:
         """Known failures come from ``store``.
 
@@ -96,10 +95,27 @@ class ChangeHunter:
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         self.runner = open_runner(self.scheduler, Store(inquiry.directory), known, LONG_LIMITS)
-        self.floor = floor
+        self.floor = Floor()
         self.hunted_s = 0.0
         self._began = time.monotonic()
         self._extra_time = ExtraTime(self.scheduler)
+        self._until = inquiry.until
+
+    def run(self, inquiry: Inquiry) -> None:
+        try:
+            self.runner.run(inquiry.pool() if inquiry.copies else inquiry.jobs)
+        except KeyboardInterrupt:
+            self.runner.finish()
+            raise
+
+    def resume(self, inquiry: Inquiry, floor: Floor) -> None:
+        """Go on from where the hunt has paused, until the new time is up and the ``floor`` is reached."""
+        self.floor = floor
+        self._began = time.monotonic() - self.hunted_s
+        self.scheduler.extend(inquiry.until - self._until)
+        self._adjust_time()
+        (self.runner.folder.parent / TREND_FILE).unlink()  # or both parts would count as hunts
+        self.run(inquiry)
 
     @property
     def valid(self) -> int:
@@ -117,9 +133,12 @@ class ChangeHunter:
             else:
                 self.old.setdefault(result.sign, result)
         self.hunted_s = time.monotonic() - self._began
+        self._adjust_time()
+        return bool(self.aborted or self.new)
+
+    def _adjust_time(self) -> None:
         needed = self.floor.runs if self.floor.is_required else min(self.floor.runs, RUNS_MIN)
         self._extra_time.adjust(self.floor.extra_s if self.valid < needed else 0.0, BATCH_S)
-        return bool(self.aborted or self.new)
 
 
 class QuietProgress(HuntProgress):
@@ -137,17 +156,10 @@ def hunt(
     base_is_complete: bool,
     is_new: bool = False,
     changed: Sequence[Edit] = (),
-    floor: Floor = NO_FLOOR,
 ) -> ChangeHunter:
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(
-        inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed, floor=floor
-    )
-    try:
-        hunter.runner.run(inquiry.pool() if inquiry.copies else inquiry.jobs)
-    except KeyboardInterrupt:
-        hunter.runner.finish()
-        raise
+    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
+    hunter.run(inquiry)
     return hunter
 
 

@@ -14,6 +14,8 @@ EXTRA_SHARE, EXTRA_MIN_S = 0.5, 300.0
 """by how much the gate may exceed its budget in order to decide"""
 HUNT_SHARE_MIN = 0.3
 """the hunt gets at least this share of any budget"""
+FIRST_TURN_SHARE = 0.25
+"""the share of the budget for which the hunt runs before another question can end the gate"""
 
 
 @dataclass(frozen=True)

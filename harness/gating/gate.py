@@ -30,11 +30,11 @@ from harness.gating import (
     surroundings,
     untested,
 )
-from harness.gating.answers import Answer, Finding, Inquiry, Place
+from harness.gating.answers import Answer, Inquiry, Place
 from harness.gating.change import HOST, Change, is_ours
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Section
 from harness.gating.edits import Edit
-from harness.gating.floor import Floor
+from harness.gating.floor import FIRST_TURN_SHARE, Floor
 from harness.gating.mutation import selection
 from harness.gating.mutation.question import Mutations, wanted_s
 from harness.gating.real.questions import RealQuestions
@@ -54,9 +54,8 @@ DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.4
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
 BASE_CHECKS_SHARE = 0.6
 """the share of the hunt's time that runs under the base's checks, if the change edits them"""
-REJECTED_SHARE, SUSPECTED_SHARE = 0.08, 0.25
-"""the most that a hunt takes of the budget once the change has failed; the second if an upgrade may have met a bug"""
 SOURCE_LINES_MAX = 20
+OF_A_PROTOCOL = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
 
 
 @dataclass(frozen=True)
@@ -92,6 +91,11 @@ class Affected:
         """Whether the base's simulated runs would execute changed code too."""
         shared = {ROOT.joinpath(*name.split(".")) for name in versions.SHARED}
         return any(Path(edit.file).with_suffix("") in shared for edit in self.edits)
+
+    @property
+    def base_is_complete(self) -> bool:
+        """Whether the base's runs use nothing that the change edits."""
+        return not (self.shares_edits or self.data_files or self.generator_inputs)
 
 
 def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
@@ -135,6 +139,8 @@ class Gate:
         """the edits with new logic for the nodes"""
         self._mutations = Mutations()
         self._copies: Copies | None = None
+        self._has_bug = False
+        """whether a hunt has found a new failure"""
         self._until = 0.0
         """when the budgets of all protocols end"""
 
@@ -153,7 +159,7 @@ class Gate:
                 self._until = time.monotonic() + self.seconds * (len(protocols) - done)
                 self._ask_about(protocol)
             self._sections[first:] = sorted(
-                self._sections[first:], key=lambda one: (one.question != CORRECT, one.question != CHECKED)
+                self._sections[first:], key=lambda one: OF_A_PROTOCOL.index(one.question)
             )
         if protocols:
             self._ask_whether_noticed(protocols, has_real_nodes=any(one.is_runtime for one in subjects))
@@ -178,6 +184,9 @@ class Gate:
         return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
 
     def _ask_whether_noticed(self, protocols: Sequence[Affected], *, has_real_nodes: bool) -> None:
+        if self._has_bug:
+            self._add(Section("", NOTICED, skipped.after_failure()))
+            return
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
             answer = untested.answer(
                 changed, self._executed, required=self.require_tested, risky=[*self._risky]
@@ -199,7 +208,18 @@ class Gate:
         return edited if self._mutations.has_shown_none else simplifications(self.change, edited)
 
     def _ask_about(self, protocol: Affected) -> None:
-        """Ask first what is decided early, so that the hunt gets all the time that is left."""
+        if self._has_bug:
+            for question in OF_A_PROTOCOL:
+                self._add(Section(protocol.name, question, skipped.after_failure()))
+        elif protocol.edits:
+            self._simulate(protocol)
+        else:
+            self._compare(protocol)
+            self._ask_about_checks(protocol, self._checks_of(protocol), 0.0)
+            self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
+
+    def _simulate(self, protocol: Affected) -> None:
+        """Hunt first, because most bugs show early. The hunt goes on in the time that other questions leave."""
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
@@ -212,29 +232,31 @@ class Gate:
         self._risky |= dict.fromkeys(risky)
         targets = selection.of_change(protocol.spec, self.change, risky, has_base=not protocol.is_new)
         targets = self._mutations.still_open(targets)
+        checks = self._checks_of(protocol)
+        own_share = 1 - BASE_CHECKS_SHARE if checks and checks.needs_runs else 1
         with probing(statements, [target.mutant.trigger for target in targets]) as probes:
-            self._compare(protocol)
-            probes.profile(sites)  # not earlier, because it would add to the costs
-            left_s = max(until - time.monotonic(), self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
-            is_complete = not (protocol.shares_edits or protocol.data_files or protocol.generator_inputs)
-            left_s -= self._ask_about_checks(
-                protocol, self._hunt_s(left_s) * BASE_CHECKS_SHARE, is_complete=is_complete
-            )
-            if not protocol.edits:
-                self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
-                return
-            began = time.monotonic()
-            mutants_s = wanted_s(targets, self.jobs, left_s) if self._may_pass() else 0.0
-            left_s -= mutants_s
-            inquiry = self._inquiry(protocol, CORRECT, self._hunt_s(left_s))
+            probes.profile(sites)
+            first_s = self.seconds * FIRST_TURN_SHARE * own_share
+            inquiry = self._inquiry(protocol, CORRECT, first_s)
             hunter = correctness.hunt(
                 inquiry,
                 self.store,
-                base_is_complete=is_complete,
+                base_is_complete=protocol.base_is_complete,
                 is_new=protocol.is_new,
                 changed=protocol.edits,
-                floor=self.floor if self._may_pass() else Floor(),
             )
+            self._has_bug = hunter.new is not None
+            probes.profile([])  # it would add to the costs
+            self._compare(protocol)
+            probes.profile(sites)
+            least_s = self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE)
+            hunt_s = max(first_s + until - time.monotonic(), least_s)
+            hunt_s -= self._ask_about_checks(protocol, checks, hunt_s * BASE_CHECKS_SHARE)
+            began = time.monotonic() - hunter.hunted_s
+            mutants_s = wanted_s(targets, self.jobs, hunt_s) if self._may_pass() else 0.0
+            if self._may_pass():
+                inquiry = self._inquiry(protocol, CORRECT, hunt_s - first_s - mutants_s)
+                hunter.resume(inquiry, self.floor)
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
         if risky and hunter.origins.base_is_complete and self._may_pass():
@@ -244,25 +266,32 @@ class Gate:
                 self._inquiry(protocol, NOTICED, mutants_s), hunter, targets, sightings
             )
             hunter = correctness.retried(inquiry, self.store, hunter, failed)
-        if not self._executed.issuperset(statements):
+        self._has_bug = hunter.new is not None
+        if not (self._has_bug or self._executed.issuperset(statements)):
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
-        for file in protocol.data_files:
-            text = "Both versions use the installed libraries, and any data that they do not find from `__file__`."
-            answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
+        skipped.add_data_files(answer, protocol.data_files)
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
 
-    def _ask_about_checks(self, protocol: Affected, seconds: float, *, is_complete: bool) -> float:
+    def _checks_of(self, protocol: Affected) -> base_checks.BaseChecks | None:
+        if protocol.is_new:
+            return None
+        return base_checks.BaseChecks(self.change, protocol.spec, self._base_of(protocol))
+
+    def _ask_about_checks(
+        self, protocol: Affected, checks: base_checks.BaseChecks | None, seconds: float
+    ) -> float:
         """Ask whether the base's checks hold, and return how many of the ``seconds`` that took."""
         began = time.monotonic()
-        if protocol.is_new:
+        if checks is None:
             self._add(Section(protocol.name, CHECKED, skipped.without_base()))
-            return 0.0
-        checks = base_checks.BaseChecks(self.change, protocol.spec, self._base_of(protocol))
-        if checks.needs_runs and protocol.edits:
+        elif checks.needs_runs and protocol.edits and self._may_pass():
             hunt = partial(
-                checks.hunted, changed=protocol.edits, store=self.store, base_is_complete=is_complete
+                checks.hunted,
+                changed=protocol.edits,
+                store=self.store,
+                base_is_complete=protocol.base_is_complete,
             )
             self._ask(protocol, CHECKED, seconds, hunt)
         else:
@@ -271,9 +300,10 @@ class Gate:
 
     def _compare(self, protocol: Affected) -> None:
         """Ask the questions about deployment and costs. Only real nodes can show a change to their host."""
-        if protocol.is_new:
+        if protocol.is_new or self._has_bug:
+            why = skipped.without_base if protocol.is_new else skipped.after_failure
             for question in (DEPLOYABLE, SLOWER):
-                self._add(Section(protocol.name, question, skipped.without_base()))
+                self._add(Section(protocol.name, question, why()))
             return
         can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
         self._ask(
@@ -295,20 +325,7 @@ class Gate:
         self._add(Section(protocol.name, question, answer, time.monotonic() - began))
 
     def _may_pass(self) -> bool:
-        return all(section.answer.verdict != "invalid" for section in self._sections)
-
-    def _hunt_s(self, left_s: float) -> float:
-        """Return the time for a hunt. After a failure it only looks for a cause."""
-        if self._may_pass():
-            return left_s
-        return min(left_s, self.seconds * (REJECTED_SHARE if self._is_rejected() else SUSPECTED_SHARE))
-
-    def _is_rejected(self) -> bool:
-        """Return whether the change has failed for a known reason. A failed upgrade may be a bug for the hunt."""
-        stops = ((one, finding) for one in self._sections for finding in one.answer.findings if finding.stops)
-        return any(
-            one.question != DEPLOYABLE or found.key not in ("", deployment.MIXED) for one, found in stops
-        )
+        return not self._has_bug and all(section.answer.verdict != "invalid" for section in self._sections)
 
     def _inquiry(self, protocol: Affected, question: str, seconds: float) -> Inquiry:
         left_s = max(seconds, self._until - time.monotonic())

@@ -41,6 +41,15 @@ def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
         answer.weak.append("changed code that only real nodes run was not tested")
 
 
+def add_data_files(answer: Answer, files: Sequence[str]) -> None:
+    """Add a warning for each changed file of which the base may have used the new content."""
+    for file in files:
+        text = (
+            "Both versions use the installed libraries, and any data that they do not find from `__file__`."
+        )
+        answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
+
+
 def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
     """Add a warning for each changed file from which a module is generated that git ignores."""
     for file in files:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from functools import partial
+from threading import Event
 
 from msgspec.structs import replace
 
@@ -15,10 +16,9 @@ from harness.campaigns.html_report import campaign_report
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
-from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.correctness import QuietProgress, tolerated_by
-from harness.gating.floor import ExtraTime
+from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
@@ -51,6 +51,7 @@ class RealHunt:
     def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
         self.may_saturate = False
         """whether the other questions have their measurements"""
+        self._had_first_turn = Event()
         self._inquiry = inquiry
         self._bench = bench
         self.runs: list[Run] = []
@@ -80,10 +81,18 @@ class RealHunt:
     def run(self, copies: Copies | None) -> None:
         """Hunt, and wait until the failures are attributed."""
         with self._examiner, self._bench.runs.stopping_on_error():
-            self._hunt(copies)
+            try:
+                self._hunt(copies)
+            finally:
+                self._had_first_turn.set()
             self._bench.runs.machine.count(0)
             for examined in self._examined:
                 examined.result()
+
+    def await_first_turn(self) -> None:
+        """In another thread, wait until the hunt has had its first turn, and its failures are attributed."""
+        self._had_first_turn.wait()
+        wait(tuple(self._examined))
 
     def _hunt(self, copies: Copies | None) -> None:
         if self._bench.subject.is_runtime and not self._bench.has_failed:
@@ -113,6 +122,9 @@ class RealHunt:
         if isinstance(result, Entry):
             self._add(Run.of(result, self._runner.folder))
             self._extra_time.adjust(self._wanted_s(), 2 * result.elapsed_s + START_S)
+        first_turn_s = FIRST_TURN_SHARE * self._bench.subject.seconds
+        if self._checked >= RUNS_MIN and time.monotonic() - self._began >= first_turn_s:
+            self._had_first_turn.set()
         return self._bench.has_failed or not self._bench.runs.has_time()
 
     def _wanted_s(self) -> float:
@@ -161,8 +173,6 @@ class RealHunt:
             self._bench.examine(run)
 
     def answer(self) -> Answer:
-        if self._bench.is_rejected and not self._bench.cases:
-            return skipped.after_failure()
         state = self._runner.state
         verdicts = Counter(
             "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
@@ -178,7 +188,8 @@ class RealHunt:
             summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
         )
         if self._bench.is_rejected:
-            answer.undecided = "the change has already failed another question"
+            answer.summary += " It ended early, because the change failed for another reason."
+            answer.undecided = next(self._doubts(), "")
         elif not self._bench.has_failed:
             answer.undecided = next(self._doubts(), "")
             self._check_floor(answer)

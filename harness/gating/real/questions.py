@@ -91,17 +91,26 @@ class RealQuestions:
     ) -> Answer:
         """Hunt while another thread asks about deployment and costs, and return the answer about costs."""
         runs = bench.runs
-        # The hunt's runs are long, so it must leave room from the start: for a pair, and for the upgrades.
         at_once = max(PAIR, min(CLUSTERS_MAX, runs.machine.limit // 2))
-        release_pair, release_others = runs.machine.reserve(PAIR), runs.machine.reserve(at_once - PAIR)
+        has_room = runs.machine.limit > at_once
+        # The hunt's runs are long, so it must leave room from the start: for a pair, and for the upgrades.
+        release_first = runs.machine.reserve(at_once if has_room else 0)
 
         def compare() -> Answer:
             with runs.stopping_on_error():
-                self._deploy(bench, deployments, at_once)
-                release_others()
-                slower = self._costs(bench, tolerances)
-                hunt.may_saturate = True
-                release_pair()
+                if not has_room:
+                    hunt.await_first_turn()
+                with runs.machine.reserving(PAIR):
+                    with runs.machine.reserving(at_once - PAIR):
+                        release_first()
+                        self._deploy(bench, deployments, at_once)
+                    is_broken = self._stops(deployments.answer([]))
+                    slower = skipped.after_failure() if is_broken else self._costs(bench, tolerances)
+                    hunt.may_saturate = True
+                if is_broken or self._stops(slower):
+                    hunt.await_first_turn()
+                    bench.is_rejected = True
+                    bench.stop_if_failed()
             return slower
 
         with ThreadPoolExecutor(1, "splitbrain-questions") as thread, runs.stopping_on_error():
@@ -140,11 +149,6 @@ class RealQuestions:
         if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_new_failure):
             with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
                 deployments.run(inquiry, at_once)
-            self._reject_for(bench, deployments.answer([]))
-
-    def _reject_for(self, bench: Bench, answer: Answer) -> None:
-        bench.is_rejected |= self._stops(answer)
-        bench.stop_if_failed()
 
     def _stops(self, answer: Answer) -> bool:
         """Return whether an answer has a failure that no line accepts."""
@@ -164,9 +168,7 @@ class RealQuestions:
             left_s = self._until - time.monotonic()
             seconds = max(seconds, min(left_s, COSTS_BESIDE_SHARE * self.subject.seconds))
         with self._asking(SLOWER, seconds) as inquiry:
-            answer = costs.answer(inquiry, bench, tolerances)
-        self._reject_for(bench, answer)
-        return answer
+            return costs.answer(inquiry, bench, tolerances)
 
     def _tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:
         if bench.has_failed:

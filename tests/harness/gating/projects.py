@@ -110,5 +110,6 @@ def slowdown(monkeypatch):
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
     monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
-    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: Mock(scheduler=Mock(differing=0, runs=0)))
+    hunter = Mock(scheduler=Mock(differing=0, runs=0), short=Mock(runs=0), new=None, hunted_s=0)
+    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: hunter)
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))

@@ -16,12 +16,13 @@ import pytest
 from harness.campaigns.limits import Limits
 from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
-from harness.gating import acceptance, correctness, performance
+from harness.gating import acceptance, correctness, deployment, performance
 from harness.gating.answers import Answer
 from harness.gating.change import Change
 from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
 from harness.hunting import execute_short_runs
+from harness.hunting.scheduler import Bounds
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
@@ -67,6 +68,8 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
         assert mentions(project.result(name), "Member.serve", "test_shrunk.py")
         assert git(project.root, "rev-parse", "--short=10", "HEAD") in project.result(name)
     assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == 1
+    unasked = ET.fromstring(project.result("junit.xml")).findall(".//testcase[skipped]")
+    assert {case.get("name") for case in unasked} >= {DEPLOYABLE, SLOWER}
     project.edit(REFACTORED)
     end_hunts_after(monkeypatch, sized(20, 70))
     fixed = project.gate("--minutes=30")
@@ -292,3 +295,25 @@ def test_the_default_gate_takes_extra_time_to_reach_its_floor(project, monkeypat
     monkeypatch.setattr(performance, "answer", lambda *_, **__: Answer(summary="Skipped."))
     project.edit(REFACTORED)
     assert project.gate("--min-runs=1500").code == 0
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("only_the_hunt")
+def test_the_hunt_comes_first_and_goes_on_after_the_comparisons(project, monkeypatch):
+    def hunted():
+        [file] = project.root.glob("store/gate/latest/primary/correct/hunt-*/2*/campaign.json")
+        return json.loads(file.read_bytes())
+
+    def compare(*_, **__):
+        before.append(hunted()["figures"]["runs"])
+        return Answer(summary="Compared.")
+
+    before = []
+    monkeypatch.setattr(deployment, "answer", compare)
+    monkeypatch.setattr(correctness, "Bounds", Bounds)
+    monkeypatch.setattr(gate_command, "PROTOCOL_MINUTES", 0.01)
+    project.edit(REFACTORED)
+    assert project.gate("--min-runs=120").code == 0
+    assert before[0] > 0
+    assert hunted()["tried"]["short"]["valid"] >= 100
+    assert len(hunted()["trend"]) == 1
