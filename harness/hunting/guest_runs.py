@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections import deque
+from statistics import median
+
 from msgspec.structs import replace
 
+from harness.campaigns.side_by_side import RECENT
 from harness.hunting import first_pass
 from harness.hunting.real_state import PassRun
 from harness.hunting.recipe import Draft
@@ -29,11 +33,25 @@ OPERATIONS = 600
 """the requests of a run with a long outage"""
 IDLE_SHARE, REQUEST_S = 0.15, 0.01
 """A first guess at the CPU time of a simulated second, and of a request."""
+START_S = 3.0
+"""and at that of starting and checking a cluster"""
 
 
-def expected_s(spec: RunSpec) -> float:
-    """Estimate how long the main phase of a run takes in the guest."""
-    return (spec.time_limit + first_pass.waiting_s(spec)) * (IDLE_SHARE + spec.rate * REQUEST_S)
+class Speed:
+    """Estimates how long a run takes in the guest, from how far the guess was off for recent runs."""
+
+    def __init__(self) -> None:
+        self._factors: deque[float] = deque(maxlen=RECENT)
+
+    def observe(self, spec: RunSpec, elapsed_s: float) -> None:
+        self._factors.append(elapsed_s / _guess_s(spec))
+
+    def expected_s(self, spec: RunSpec) -> float:
+        return _guess_s(spec) * median(self._factors or [1.0])
+
+
+def _guess_s(spec: RunSpec) -> float:
+    return START_S + (spec.time_limit + first_pass.waiting_s(spec)) * (IDLE_SHARE + spec.rate * REQUEST_S)
 
 
 def paced(space: SearchSpace, spec: RunSpec) -> RunSpec:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from textwrap import shorten
 
 from msgspec.structs import replace
 
@@ -13,16 +15,20 @@ from checkers.runs.stats import answers, refused
 from harness.errors import UsageError, one_line
 from harness.hunting.space import SearchSpace
 from harness.hunting.trials import trial_of
+from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.leftovers import run_scratch
 from harness.planning.guest import natively
 from harness.planning.plan import make_plan
 from harness.planning.run_options import VALUE_BYTES
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
 from harness.running.run import Recording
 
 WORKLOAD = "register"
 SIZE = 128 << 10
 """the size of a large value, well below the limits of Consul, ZooKeeper and etcd"""
 TIMEOUT_S = 3.0
+TOO_LONG = "their trial takes too long for this hunt"
 
 
 def is_wanted(space: SearchSpace) -> bool:
@@ -32,18 +38,30 @@ def is_wanted(space: SearchSpace) -> bool:
     return space.system.adapter is not None and WORKLOAD in space.workloads and not is_limited
 
 
-def obstacle(space: SearchSpace) -> str:
-    """Try large values on a new cluster. Return why they cannot be used, or "" if they can."""
-    if "requests" in space.system.stated:  # our own SQL client
+def with_outcome(space: SearchSpace, why: str, say: Callable[[str], None]) -> SearchSpace:
+    """Note that the system stores large values, unless ``obstacle`` has returned ``why`` not."""
+    if why:
+        say(f"no runs with large values: {shorten(why, 300)}")
+    return replace(space, stores_large_values=not why)
+
+
+def obstacle(base: RunSpec, within_s: float, start_s: float) -> str:
+    """Try large values on a new cluster, which takes ``start_s`` to start. Return why they cannot be used, or ""."""
+    if 2 * start_s >= within_s:
+        return TOO_LONG
+    if "requests" in under_test(base).stated:  # our own SQL client
         return ""
-    spec = natively(trial_of(space.base, WORKLOAD))
+    until = time.monotonic() + within_s
+    spec = natively(trial_of(base, WORKLOAD))
     options = {**spec.options, VALUE_BYTES.name: SIZE, "workload": {"keys": 1, "cas_percent": 0}}
     try:
-        with run_scratch() as folder:
+        with run_scratch() as folder, cut_off_when(lambda: time.monotonic() > until):
             recording = Recording(
                 make_plan(replace(spec, options=options, op_timeout=TIMEOUT_S)), Path(folder)
             )
             recording.make(None)
+    except CutOffError:
+        return TOO_LONG
     except UsageError as e:
         return one_line(str(e))
     return obstacle_in(recording.history)

@@ -167,6 +167,7 @@ def _scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
             workload=request.workloads,
             nemesis=request.nemesis,
             runs=request.bounds.runs,
+            defers=request.bounds.runs is None,
         )
     space = prepared.space
     bounds = replace(request.bounds, seconds=request.left_s())

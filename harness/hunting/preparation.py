@@ -6,7 +6,6 @@ import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from textwrap import shorten
 
 import msgspec
 from msgspec.structs import replace
@@ -62,12 +61,14 @@ class Prepared(msgspec.Struct, frozen=True):
 
     The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them during its runs. ``use`` is
     what its real clusters used. ``skipped`` has the reason for each workload that could not be checked.
+    ``large_values_s`` is the time for the trial of large values, if that is left to the hunt too.
     """
 
     space: SearchSpace
     trials: Trials = msgspec.field(default_factory=lambda: Trials(pending=[]))
     use: Use | None = None
     skipped: dict[str, str] = {}
+    large_values_s: float = 0.0
 
 
 class _Budget:
@@ -96,11 +97,12 @@ def prepare(
     workload: Sequence[str] = (),
     nemesis: Sequence[str] = (),
     runs: int | None = None,
+    defers: bool = False,
 ) -> Prepared:
     """Prepare a hunt of ``base`` before the monotonic time ``until``. Raises UsageError.
 
     ``on_step`` receives the current step, and ``say`` the findings. ``workload``, ``nemesis`` and ``runs`` limit
-    the hunt.
+    the hunt. If it ``defers``, the trials that its first runs do not need are made beside later runs.
     """
     on_step("detecting which workloads and faults the system supports")
     space = search_space(base, workload, nemesis)
@@ -125,7 +127,7 @@ def prepare(
         cut_off_when(lambda: time.monotonic() > until),
     ):
         if must_try:
-            space, trials = _tried(space, say, on_step, budget, trials_until)
+            space, trials = _tried(space, say, on_step, budget, trials_until, defers=defers)
         on_step(MEASURING)
         with budget.spending() as waiting_s:
             space = measured(space, say, time.monotonic() + waiting_s)
@@ -133,25 +135,16 @@ def prepare(
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     least_s = max(GROWTH_HUNT_S, GROWTH_HUNT_RECOVERIES * (space.base.recovery_s or 0.0))
     is_long = least_s <= time_s < math.inf and (runs is None or runs >= GROWTH_HUNT_RUNS)
-    if is_long and large_value_trial.is_wanted(space):
+    large_values_s = LARGE_VALUES_SHARE * time_s if is_long and large_value_trial.is_wanted(space) else 0.0
+    if large_values_s and not defers:
         on_step("trying large values")
-        space = _with_large_values(space, say, LARGE_VALUES_SHARE * time_s, trials.start_s)
+        why = large_value_trial.obstacle(space.base, large_values_s, trials.start_s)
+        space = large_value_trial.with_outcome(space, why, say)
+        large_values_s = 0.0
     has_run = must_try or base.recovery_s is None
     space = _with_leads(_with_fresh_reads(space, trials.pending), trials.leads)
-    return Prepared(space, replace(trials, leads=[], logs={}), meter.use if has_run else None)
-
-
-def _with_large_values(
-    space: SearchSpace, say: Callable[[str], None], within_s: float, start_s: float
-) -> SearchSpace:
-    """Note whether the system stores large values, and ``say`` why not. A cluster takes ``start_s`` to start."""
-    why = "their trial takes too long for this hunt"
-    if 2 * start_s < within_s:
-        with suppress(CutOffError), _Budget(within_s).spending():
-            why = large_value_trial.obstacle(space)
-    if why:
-        say(f"no runs with large values: {shorten(why, 300)}")
-    return replace(space, stores_large_values=not why)
+    use = meter.use if has_run else None
+    return Prepared(space, replace(trials, leads=[], logs={}), use, large_values_s=large_values_s)
 
 
 def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:
@@ -276,12 +269,14 @@ def _tried(
     on_step: Callable[[str], None],
     budget: _Budget,
     until: float,
+    *,
+    defers: bool,
 ) -> tuple[SearchSpace, Trials]:
     """Try the workloads, and return the search space with those that the system serves.
 
-    If clusters start slowly, stop as soon as the most telling workloads are known, because each failure needs a new
-    cluster. After the monotonic time ``until``, one workload is enough. If the client names its workloads, the
-    others then need no trial. The last cluster is used to measure the recovery time too.
+    Stop as soon as the most telling workloads are known if the hunt ``defers`` the others, or if clusters start slowly,
+    because each failure needs a new cluster. After the monotonic time ``until``, one workload is enough. Workloads
+    that the client names need no trial if time is so short. The last cluster is used to measure the recovery time too.
     """
     base, trials = space.base, Trials(pending=list(space.workloads))
     measurements: dict[str, Recovery] = {}
@@ -292,7 +287,7 @@ def _tried(
     def is_enough() -> bool:
         if not trials.pending or (trials.served and time.monotonic() > until):
             return True
-        return trials.starts_slowly and set(best()) <= set(trials.served)
+        return (defers or trials.starts_slowly) and set(best()) <= set(trials.served)
 
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
         if not is_enough():
@@ -322,7 +317,7 @@ def _tried(
     if space.system.is_application:
         say(f"connections: {', '.join(map(' to '.join, trials.connections)) or 'none'}")
         return aimed(space, trials.connections), trials
-    if space.system.workloads:
+    if space.system.workloads and (trials.starts_slowly or time.monotonic() > until):
         trials.served, trials.pending = [*trials.served, *trials.pending], []
     for line in trial_lines(trials):
         say(line)

@@ -22,7 +22,7 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families
 from harness.campaigns.side_by_side import RECENT, saturates
-from harness.hunting import first_pass, guest_runs, load, sweeps
+from harness.hunting import first_pass, guest_runs, large_value_trial, load, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.maintenance import MaintenanceTurns
@@ -53,6 +53,8 @@ RUNS_PER_LOAD_RUN = 4
 SECOND_START_S = 60.0
 """how long a cluster has to start under a fault family under which it has failed to start once"""
 SHORTEST_RUN_S = 3.0
+LARGE_VALUES = "large-values"
+"""the name of the job that tries them"""
 
 
 class RealScheduler(Scheduler):
@@ -71,6 +73,8 @@ class RealScheduler(Scheduler):
         self._recipes = recipes
         self._trials = prepared.trials
         self._untried = list(prepared.trials.pending)
+        self._large_values_s = prepared.large_values_s
+        self._guest = guest_runs.Speed()
         self._risky = RiskyFaults(() if self.space.system.has_wal else AT_START)
         self._next_seed = seed
         """the seed of the next run, unless its faults are not available"""
@@ -115,6 +119,8 @@ class RealScheduler(Scheduler):
     def start(self, directory: Path) -> None:
         if why := sweeps.obstacle(self.space):
             self.progress.note(f"no sweeps over crash points: {why}")
+        if self.space.base.env == "vm":
+            self.progress.note("no runs under load in the guest; they need --env process")
         super().start(directory)
 
     def new_work(self, search_s: float) -> Planned | Batch | None:
@@ -124,6 +130,8 @@ class RealScheduler(Scheduler):
         state = self._state
         if self._trials.pending and (not state.waiting or state.runs[first_pass.RECIPE] >= TRIALS_AFTER):
             return self._remaining_trials(search_s)
+        if self._large_values_s and not state.waiting:
+            return self._large_value_trial(search_s)
         room_s = search_s - self.clusters.wait_s()
         state.barred = self._risky.barred()
         state.is_saturated = self.clusters.is_saturated
@@ -182,6 +190,14 @@ class RealScheduler(Scheduler):
         base = self.space.base
         return Batch("trials", partial(try_pending, base, trials, search_s, self.clusters.wait_s()), base)
 
+    def _large_value_trial(self, search_s: float) -> Batch:
+        within_s = min(self._large_values_s, search_s)
+        self._large_values_s = 0.0
+        base = self.space.base
+        return Batch(
+            LARGE_VALUES, partial(large_value_trial.obstacle, base, within_s, self._trials.start_s), base
+        )
+
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
         """Extend a run until its locks and leases can expire, as far as ``within_s`` allows.
 
@@ -196,13 +212,13 @@ class RealScheduler(Scheduler):
         return replace(spec, time_limit=max(spec.time_limit, min(needed_s(spec, expiry), room_s)))
 
     def expected_s(self, spec: RunSpec) -> float:
+        if spec.env == "vm":
+            return self._guest.expected_s(guest_runs.paced(self.space, spec))
         guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
         return self._main_s(spec) + median(self._overheads_s or [guess_s])
 
     def _main_s(self, spec: RunSpec) -> float:
         """Return how long the main phase of a run should take."""
-        if spec.env == "vm":
-            return guest_runs.expected_s(guest_runs.paced(self.space, spec))
         return spec.time_limit + first_pass.waiting_s(spec)
 
     def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
@@ -212,6 +228,7 @@ class RealScheduler(Scheduler):
         self._risky.started(job.planned)
         if isinstance(result, Entry) and not job.spec.simulated:  # a known failure may be simulated
             self._overheads_s.append(max(0.0, result.elapsed_s - self._main_s(job.spec)))
+            self._guest.observe(job.spec, result.elapsed_s)
             self._learn_expiry(job)
         return ""
 
@@ -243,8 +260,10 @@ class RealScheduler(Scheduler):
         return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
 
     def batch_ended(self, batch: Batch, result: object) -> None:
-        """Add the workloads that later trials have found to the search space."""
-        del batch
+        """Add what later trials have found to the search space."""
+        if batch.name == LARGE_VALUES:
+            self.space = large_value_trial.with_outcome(self.space, str(result), self.progress.note)
+            return
         assert isinstance(result, Trials)
         served = [name for name in workloads.names() if name in result.served]
         self.space = replace(self.space, workloads=served)

@@ -57,8 +57,14 @@ def hunted(
     *flags: str,
     pending: tuple[str, ...] = (),
     space: SearchSpace = SPACE,
+    large_values_s: float = 0.0,
 ) -> tuple[int, str]:
-    prepared = Prepared(space, Trials(pending=list(pending), served=space.workloads), Use(10.0, 1.0, 1))
+    prepared = Prepared(
+        space,
+        Trials(pending=list(pending), served=space.workloads),
+        Use(10.0, 1.0, 1),
+        large_values_s=large_values_s,
+    )
     monkeypatch.setattr(preparation, "prepare", lambda *_, **__: prepared)
     called = call("hunt", "--system", "db.py", "--seed", "1", "--no-shrink", *flags)
     return called.code, called.out + called.err

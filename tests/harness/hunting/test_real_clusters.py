@@ -119,6 +119,24 @@ def test_a_hunt_without_time_still_finds_one_workload() -> None:
     assert "register" in prepared.trials.pending
 
 
+def test_a_hunt_defers_the_trials_that_its_first_runs_do_not_need(monkeypatch):
+    monkeypatch.setattr(trials, "TRIAL_S", 0.5)
+    prepared = prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic() + 3600, defers=True)
+    assert prepared.space.workloads == ["register", "g-set"]
+    assert "lww-register" in prepared.trials.pending
+    assert prepared.large_values_s
+
+
+@pytest.mark.parametrize("obstacle", ["", "integers only"])
+def test_large_values_that_are_tried_later_join_the_hunt(call, monkeypatch, obstacle):
+    monkeypatch.setattr("harness.hunting.large_value_trial.obstacle", lambda *_: obstacle)
+    side_by_side(monkeypatch)
+    made = install(monkeypatch, lambda _: "valid")
+    code, out = hunted(call, monkeypatch, "--runs", "40", "--clusters", "1", large_values_s=30.0)
+    assert code == 0, out
+    assert any("value_bytes" in spec.options for spec in made) == (not obstacle)
+
+
 def test_preparation_ends_with_the_overtime(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preparation, "OVERTIME_S", 0.0)
     with pytest.raises(UsageError, match="during preparation"):
