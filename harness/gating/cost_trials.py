@@ -1,15 +1,19 @@
-"""What all comparisons of simulated costs share: pairs of runs of a setup, and the text made of their results."""
+"""What all comparisons of costs share: pairs of runs of a setup, and their results."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from harness.comparing.metrics import METRICS, OF_SIMULATIONS, RESOURCES
+from msgspec.structs import replace
+
+from harness.comparing import sentences
+from harness.comparing.comparison import Answer as Tested
+from harness.comparing.metrics import METRICS, OF_THE_GATE, RESOURCES, Metric
 from harness.comparing.sequential import LOOKS
-from harness.gating.answers import Finding, Place
+from harness.gating.answers import Place
 from harness.gating.resources.long_runs import Usage
 from harness.gating.scenarios import Key, Measurements
 from harness.gating.setups import Setup
@@ -18,7 +22,14 @@ from nemeses.phrases import count, listing
 
 OUTCOMES = NOT_WORSE, UNDECIDED, WORSE = ("not worse", "undecided", "worse")
 STALLS = "stalls"
+FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
+"""Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
+HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 M = TypeVar("M", Measurements, Usage)
+
+
+def with_floor(name: str) -> Metric:
+    return replace(METRICS[name], least=FLOORS.get(name, METRICS[name].least))
 
 
 class Result(NamedTuple):
@@ -37,6 +48,25 @@ class Result(NamedTuple):
     source: str = ""
     """the function or attribute whose part has grown most; for stalls, why the change stalled"""
     place: Place | None = None
+    setup: str = ""
+    """the same for all results that come from the same runs"""
+    rejections: str = ""
+    """says which requests the change rejected more often in these runs, if any"""
+
+    @classmethod
+    def of(cls, tested: Tested, where: str) -> Result:
+        """Return the result of a rank test."""
+        return cls(
+            metric=tested.name,
+            where=where,
+            old=tested.first,
+            new=tested.second,
+            change=tested.change or 0.0,
+            figures=(sentences.figure(tested, 0), sentences.figure(tested, 1), sentences.change(tested)),
+            tolerance=tested.tolerance,
+            pairs=tested.runs[0],
+            outcome={"same": NOT_WORSE, "unsure": UNDECIDED}.get(tested.outcome, tested.outcome),
+        )
 
     @property
     def excess(self) -> float:
@@ -88,6 +118,10 @@ class Trial(ABC, Generic[M]):
     def add(self, number: int, pair: tuple[M, M]) -> None:
         """Take a pair, and decide how many are wanted."""
 
+    @property
+    def base_always_stalls(self) -> bool:
+        return bool(self.pairs) and all(old.stall for old, _ in self.pairs.values())
+
     def is_open(self, key: Key) -> bool:
         return key not in self.results or self.results[key].outcome == UNDECIDED
 
@@ -101,28 +135,10 @@ Ranking = Mapping[str, Sequence[Result]]
 
 
 def ranked(results: Iterable[Result]) -> Ranking:
-    found: dict[str, list[Result]] = {name: [] for name in OF_SIMULATIONS}
+    found: dict[str, list[Result]] = {name: [] for name in OF_THE_GATE}
     for result in sorted(results, key=lambda one: one.badness, reverse=True):
         found[result.metric].append(result)
     return {name: some for name, some in found.items() if some}
-
-
-def slowdowns(ranking: Ranking) -> Iterator[Finding]:
-    for name, (worst, *others) in ranking.items():
-        if worst.outcome != WORSE:
-            continue
-        details = [str(one) for one in others if one.outcome == WORSE]
-        if name == STALLS:
-            text = f"The protocol stalled {worst.where} in {worst.figures[1]} runs, and the base in {worst.old:.0f}"
-            yield Finding(text=f"{text}: {worst.source}.", key=name, details=details)
-        else:
-            yield Finding(
-                text=f"The {worst}. The tolerance is {worst.allowed}.",
-                key=name,
-                percent=round(100 * worst.change, 1),
-                details=[f"The largest increase is in {worst.source}."] if worst.source else details,
-                places=[worst.place] if worst.place else [],
-            )
 
 
 def undecided(trials: Sequence[Trial[Any]], ranking: Ranking) -> str:
@@ -131,7 +147,7 @@ def undecided(trials: Sequence[Trial[Any]], ranking: Ranking) -> str:
         return f"{failed.setup} was not measured: {failed.error}"
     empty = (trial for trial in trials if not (trial.results or trial.is_optional))
     if missing := [str(trial.setup) for trial in empty if len(trial.pairs) < trial.wanted]:
-        return f"time ran out before these were measured: {listing(missing, 3)}; allow more minutes"
+        return f"time ran out before these were measured: {listing(missing, 3)}; allow more --minutes"
     if ranking.keys() - RESOURCES == {STALLS}:
         return f"no scenario ran to its end on both versions: {trials[0].stall(1) or trials[0].stall(0)}"
     unsure = []
@@ -143,6 +159,7 @@ def undecided(trials: Sequence[Trial[Any]], ranking: Ranking) -> str:
     result = max(unsure, key=lambda one: one.excess)
     pairs = count(result.pairs, "pair")
     if result.pairs < LOOKS[0] and result.new <= result.old:
-        return f"time ran out after {pairs} of runs {result.where}; allow more minutes"
+        return f"time ran out after {pairs} of runs {result.where}; allow more --minutes"
     more = f", along with {count(len(unsure) - 1, 'other metric')}" if unsure[1:] else ""
-    return f"the {result}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
+    remedy = "allow more --minutes, or change the tolerance"
+    return f"the {result}. That is undecided after {pairs} of runs{more}; {remedy}"

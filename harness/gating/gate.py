@@ -312,7 +312,12 @@ class Gate:
         if not self._may_pass():
             self._add(Section(protocol.name, SLOWER, skipped.after_failure()))
         elif protocol.edits:
-            is_slower = partial(performance.answer, tolerances=self.tolerances, changed=protocol.edits)
+            is_slower = partial(
+                performance.answer,
+                tolerances=self.tolerances,
+                changed=protocol.edits,
+                accepting=self._accepting,
+            )
             self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
         else:
             self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))

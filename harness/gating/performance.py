@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from statistics import median
@@ -15,25 +16,29 @@ from msgspec.structs import astuple, replace
 
 from harness.campaigns.jobs import Batch, Failure, results
 from harness.campaigns.limits import Limits, SpentError, within
-from harness.comparing import sentences, sequential
+from harness.comparing import sequential
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
 from harness.gating import cost_trials
+from harness.gating.acceptance import Acceptance
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.cost_trials import NOT_WORSE, STALLS, UNDECIDED, WORSE, Ranking, Result, Trial
+from harness.gating.cost_trials import HEADINGS, STALLS, WORSE, Ranking, Result, Trial, with_floor
 from harness.gating.edits import Edit
+from harness.gating.rejections import Response, new_rejections
 from harness.gating.resources import comparison as resources
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.long_runs import long_setups, measure_pair
 from harness.gating.resources.stress_setups import stress_setups
 from harness.gating.resources.stress_trials import StressTrials
-from harness.gating.scenarios import REPAIR_MESSAGES, Key, Measurements, measure
+from harness.gating.scenarios import NO_CATCH_UP, REPAIR_MESSAGES, Key, Measurements, measure
 from harness.gating.setups import setups
+from harness.gating.slowdowns import slowdowns
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
+from harness.storage.store import slug
 from nemeses.phrases import count, listing
 
 IDENTICAL = 2
@@ -47,9 +52,6 @@ SERIES_MAX = 8
 FIELD_BYTES = 20
 """If messages have gained a field, each may grow by this much on top of the default tolerance."""
 COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
-FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
-"""Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
-HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 
 T = TypeVar("T")
 Pair = tuple[Measurements, Measurements]
@@ -90,16 +92,20 @@ class _ShortTrial(Trial[Measurements]):
         series, sure = _series(pairs), sequential.level(SERIES_MAX * len(self.peers))
         compared = [key for key in series if key[0] in METRICS]
         self._looks_worse = False
+        rejections = new_rejections(self._responses(0), self._responses(1))
         for key in filter(self.is_open, compared):
-            metric, values = METRICS[key[0]], series[key]
-            metric = replace(metric, least=FLOORS.get(metric.name, metric.least))
+            metric, values = with_floor(key[0]), series[key]
             tested = sequential.look(metric, values, self._tolerance(key, series), sure, last=last)
             if is_identical and all(old == new for old, new in values):
                 tested = sequential.unchanged(tested)
             self._looks_worse |= tested.outcome == "unsure" and (tested.low or 0) > tested.tolerance
-            self.results[key] = self._located(tested, key[1])
+            result = self._located(tested, key[1])
+            self.results[key] = result._replace(setup=str(self.setup), rejections=rejections)
         is_over = last or not any(map(self.is_open, compared)) or self.results[STALLS, ""].outcome == WORSE
         self.wanted = 0 if is_over else next(size for size in LOOKS if size > len(pairs))
+
+    def _responses(self, side: int) -> Counter[Response]:
+        return sum((pair[side].responses for pair in self.pairs.values()), Counter())
 
     def _tolerance(self, key: Key, series: Series) -> float:
         name, when = key
@@ -111,12 +117,17 @@ class _ShortTrial(Trial[Measurements]):
 
     def _located(self, tested: Tested, when: str) -> Result:
         if tested.name != STALLS:
-            return _result(tested, f"{when} on {self.setup.cluster}".strip())
-        result = _result(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}")
+            return Result.of(tested, f"{when} on {self.setup.cluster}".strip())
+        result = Result.of(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}")
         return result._replace(change=(result.new - result.old) / result.pairs, source=self.stall(1))
 
 
-def answer(inquiry: Inquiry, tolerances: Mapping[str, float], changed: Sequence[Edit] = ()) -> Answer:
+def answer(
+    inquiry: Inquiry,
+    tolerances: Mapping[str, float],
+    changed: Sequence[Edit] = (),
+    accepting: Collection[Acceptance] = (),
+) -> Answer:
     """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set.
 
     The statements of ``changed`` must have probes.
@@ -148,7 +159,7 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float], changed: Sequence[
     warnings = [*resources.possible_leaks(long, new), *unmeasured, *stress.errors()]
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
-        findings=[*cost_trials.slowdowns(ranking), *warnings],
+        findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
         weak=stress.weaknesses(),
         undecided=cost_trials.undecided([*short, *long], ranking),
         table=[HEADINGS, *(result.row() for result in shown)],
@@ -235,36 +246,19 @@ def _fields(system: SystemUnderTest) -> int:
 
 
 def _unmeasured(trials: Sequence[Trial[Any]]) -> Iterator[Finding]:
-    """Warn of the scenarios that the base does not get through."""
-    stalled = [trial for trial in trials if trial.pairs and all(old.stall for old, _ in trial.pairs.values())]
-    if stalled:
+    """Warn of the scenarios that the base does not get through.
+
+    A node that stays behind is no reason: many protocols repair a replica only when a request needs it.
+    """
+    stuck = [trial for trial in trials if trial.base_always_stalls and NO_CATCH_UP not in trial.stall(0)]
+    if stuck:
+        scenarios = sorted({repr(trial.setup.scenario) for trial in stuck})
         yield Finding(
-            text=f"Nothing could be compared in {count(len(stalled), 'setup')}, because the base stalls there.",
+            text=f"Costs were not compared in {listing(scenarios)}: even without the change, {stuck[0].stall(0)}. "
+            "If the protocol should get through that, run `splitbrain hunt` on the base.",
             level="warning",
-            details=[f"{trial.setup}: {trial.stall(0)}" for trial in stalled],
+            details=[f"{trial.setup}: {trial.stall(0)}" for trial in stuck],
         )
-
-
-def _result(tested: Tested, where: str) -> Result:
-    return Result(
-        metric=tested.name,
-        where=where,
-        old=tested.first,
-        new=tested.second,
-        change=tested.change or 0.0,
-        figures=(sentences.figure(tested, 0), sentences.figure(tested, 1), sentences.change(tested)),
-        tolerance=tested.tolerance,
-        pairs=tested.runs[0],
-        outcome={"same": NOT_WORSE, "unsure": UNDECIDED}.get(tested.outcome, tested.outcome),
-    )
-
-
-def table_row(tested: Tested, where: str, *, decides: bool = True) -> list[str]:
-    """Return the cells under ``HEADINGS``. A metric that never ``decides`` has no tolerance and no outcome."""
-    *measured, tolerance, pairs, outcome = _result(tested, where).row()
-    if not decides:
-        tolerance, outcome = "none", "only shown"
-    return [*measured, tolerance, pairs, outcome]
 
 
 def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, late: int) -> str:
@@ -275,6 +269,11 @@ def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, 
     has_same_backlogs = all(old.sent_bytes == new.sent_bytes for old, new in usages)
     sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in short})])
     workloads = sorted({trial.setup.spec.workload for trial in trials if trial.pairs})
+    behind = {
+        repr(trial.setup.scenario)
+        for trial in trials
+        if trial.base_always_stalls and NO_CATCH_UP in trial.stall(0)
+    }
     absent = [name for name in OF_SIMULATIONS if name not in ranking]
     return (
         f"Compared {count(len(ranking), 'metric')} in {count(len(pairs) + len(usages), 'pair')} of simulated runs"
@@ -286,5 +285,10 @@ def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, 
             else ""
         )
         + (f"; {count(late, 'further setup')} with faults did not finish" if late else "")
+        + (
+            f"; {listing(sorted(behind))} left out, as the base's nodes do not catch up by themselves"
+            if behind
+            else ""
+        )
         + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
     )

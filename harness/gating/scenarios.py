@@ -4,7 +4,7 @@ cluster instead of following a schedule, so it lasts no longer than it must.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import cycle, permutations
 from statistics import fmean
@@ -15,6 +15,7 @@ from checkers.formatting import quantiles_ms
 from checkers.runs.stats import refused
 from harness.comparing.metrics import COSTS
 from harness.gating.loaded_cluster import Done, LoadedCluster, StallError
+from harness.gating.rejections import Response, responses
 from harness.planning.plan import Plan, looked_up
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.sim import probes
@@ -34,6 +35,7 @@ BYZANTINE_SHARE = 0.4
 """Byzantine protocols get this share of single operations, because each one takes messages between all nodes."""
 SLOW_LINK = LinkRule(delay_us=10_000)
 POSITION = "apply"
+NO_CATCH_UP = "did not catch up"
 REPAIR_MESSAGES = "repair_messages"
 """no metric: it only gives the size of the messages in ``repair_bytes``"""
 
@@ -44,6 +46,7 @@ class Measurements(msgspec.Struct):
     values: dict[Key, float]
     stall: str
     digest: int
+    responses: Counter[Response] = msgspec.field(default_factory=Counter)
 
 
 class Run(LoadedCluster):
@@ -53,6 +56,7 @@ class Run(LoadedCluster):
         probes.attach()
         super().__init__(planned, make_node)
         self.values: dict[Key, list[float]] = defaultdict(list)
+        self.responses: Counter[Response] = Counter()
         self.settle_ns = int(planned.sut.settle_s * SECOND)
         self.spares = cycle(self.cluster.nodes[self.cluster.size :])
 
@@ -98,6 +102,7 @@ class Run(LoadedCluster):
         """Measure the costs and the tail latency of some operations, and return those that a node did not reject."""
         before = self.cluster.costs()
         done = await load
+        self.responses += responses(one.op for one in done)
         await self.sleep(self.settle_ns / 5 or GAP_NS)  # replication may follow the reply
         costs, served = self.cluster.costs().since(before), sum(one.served for one in done)
         if not served:
@@ -120,7 +125,7 @@ class Run(LoadedCluster):
 
     async def catch_up(self, node: str, when: str) -> int:
         """Wait until a node that has just come back has what the others have, and return how long that took."""
-        cluster, began, behind = self.cluster, self.cluster.now(), f"{node} did not catch up {when}"
+        cluster, began, behind = self.cluster, self.cluster.now(), f"{node} {NO_CATCH_UP} {when}"
         if is_compared(self.planned):
             return await self.until(self.reads_agree, behind)
         if goal := max((at for (kind, _), at in cluster.positions.items() if kind == POSITION), default=0):
@@ -303,4 +308,4 @@ def measure(spec: RunSpec, scenario: str) -> Measurements:
     run = Run(looked_up(spec))
     stall = run.perform(lambda: SCENARIOS[scenario](run))
     values = {} if stall else {key: fmean(repeated) for key, repeated in run.values.items()}
-    return Measurements(values, stall, run.cluster.world.hash)
+    return Measurements(values, stall, run.cluster.world.hash, run.responses)

@@ -2,26 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
-from harness.comparing import sentences
 from harness.comparing.comparison import SURE
-from harness.comparing.comparison import Answer as Result
 from harness.comparing.metrics import METRICS, WIDE_TOLERANCE
 from harness.comparing.sequential import LOOKS, look
 from harness.comparing.sides import WORST_UNANSWERED
+from harness.errors import UsageError
 from harness.gating import skipped
-from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.performance import FLOORS, HEADINGS, table_row
+from harness.gating.acceptance import Acceptance
+from harness.gating.answers import Answer, Inquiry
+from harness.gating.cost_trials import HEADINGS, UNDECIDED, WORSE, Result, ranked, with_floor
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
+from harness.gating.rejections import Response, new_rejections, responses
+from harness.gating.slowdowns import slowdowns
 from harness.hunting.load import PATIENCE_S
 from harness.hunting.space import SearchSpace
 from harness.planning.guest import natively
 from harness.planning.run_options import COUNT_SYNCS, SETTLING_S
 from harness.planning.spec import RunSpec
+from harness.storage import run_reader
 from nemeses.phrases import count, listing
 
 DECIDING = ("cpu", "bytes", "packets", "messages", "syncs", "latency_p50", "unanswered")
@@ -33,6 +38,7 @@ LEVEL = SURE / 6
 """A system has packets or messages, so six metrics share the significance level. Ten pairs can reach it."""
 PAIRS_MIN, PAIRS_MAX = LOOKS[0], 24
 RUN_S = 5.0
+CALM = "without faults"
 
 Pairs = Sequence[tuple[Run, Run]]
 
@@ -52,12 +58,14 @@ def add_pair(bench: Bench, seed: int) -> None:
     bench.without_faults.append(bench.pair(spec))
 
 
-def answer(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
+def answer(
+    inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float], accepting: Collection[Acceptance] = ()
+) -> Answer:
     """Run pairs until every metric is decided or the time is up. One that looks worse may take longer."""
     tolerances = {**TOLERANCES, **tolerances}
     for number in range(len(bench.without_faults), PAIRS_MAX):
         results = _results(_measured(bench.without_faults), DECIDING, tolerances)
-        unsure = [result for result in results if result.outcome == "unsure"]
+        unsure = [result for result in results if result.outcome == UNDECIDED]
         is_needed = number < PAIRS_MIN or any(map(_looks_worse, unsure))
         is_useful = inquiry.left_s() > 0 and (bool(unsure) or not results)
         if not (is_needed or is_useful) or bench.has_failed or not bench.runs.has_time():
@@ -66,7 +74,12 @@ def answer(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> A
     if bench.has_failed:
         return skipped.after_failure()
     pairs = _measured(bench.without_faults)
-    found = _answer(pairs, bench.under_kills, tolerances)
+    results = _results(pairs, DECIDING, tolerances)
+    found = _answer(pairs, bench.under_kills, results)
+    if worse := [result for result in results if result.outcome == WORSE]:
+        rejections = new_rejections(*map(_responses, zip(*pairs, strict=True)))
+        ranking = ranked(result._replace(rejections=rejections) for result in worse)
+        found.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
     if len(pairs) < PAIRS_MIN:
         idle = (run for pair in bench.without_faults for run in pair if not _has_served(run))
         trouble = next(
@@ -84,48 +97,49 @@ def _measured(pairs: Pairs) -> Pairs:
     return [pair for pair in pairs if all(map(_has_served, pair))]
 
 
-def _results(pairs: Pairs, names: Iterable[str], tolerances: Mapping[str, float]) -> list[Result]:
+def _results(
+    pairs: Pairs, names: Iterable[str], tolerances: Mapping[str, float], where: str = CALM
+) -> list[Result]:
     """Compare those of the metrics that were measured in both versions."""
     found = []
     for name in names:
         source = SOURCES.get(name, name)
         measured = (pair for pair in pairs if all(source in run.figures for run in pair))
         if values := [(base.figures[source], change.figures[source]) for base, change in measured]:
-            metric = replace(METRICS[name], least=FLOORS.get(name, METRICS[name].least))
-            found.append(look(metric, values, metric.allowed(tolerances), LEVEL, last=False))
+            metric = with_floor(name)
+            tested = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
+            found.append(Result.of(tested, where))
     return found
 
 
 def _looks_worse(result: Result) -> bool:
-    return result.change is not None and result.change > result.tolerance
+    return result.change > result.tolerance
 
 
-def _described(result: Result) -> str:
-    values = f"from {sentences.figure(result, 0)} to {sentences.figure(result, 1)}"
-    return f"{result.words} went {values}: {sentences.change(result)}"
+def _responses(runs: Iterable[Run]) -> Counter[Response]:
+    counts: Counter[Response] = Counter()
+    for run in runs:
+        with suppress(UsageError):
+            counts += responses(run_reader.read(run.directory).history)
+    return counts
 
 
-def _answer(pairs: Pairs, under_kills: Pairs, tolerances: Mapping[str, float]) -> Answer:
-    results = _results(pairs, DECIDING, tolerances)
-    measured = [result.name for result in results]
+def _answer(pairs: Pairs, under_kills: Pairs, results: Sequence[Result]) -> Answer:
+    """Return the summary and the table, and say what is still open."""
+    measured = [result.metric for result in results]
     absent = [name for name in DECIDING if name not in measured]
     rest = f"; not measured: {', '.join(absent)}" if absent else ""
     runs_of = f"{count(len(pairs), 'pair')} of runs" + (f" of {pairs[0][0].spec.workload}" if pairs else "")
     found = Answer(summary=f"Compared {listing(measured) or 'nothing'} in {runs_of}{rest}.")
-    found.table = [HEADINGS, *(table_row(result, "no faults") for result in results)]
-    for where, runs, names in (
-        ("no faults", pairs, ["latency_p99"]),
-        ("restarts", under_kills, ["failover", "gap"]),
-    ):
-        found.table += [table_row(result, where, decides=False) for result in _results(runs, names, {})]
+    found.table = [HEADINGS, *(result.row() for result in results)]
+    shown = _results(pairs, ["latency_p99"], {}) + _results(under_kills, ["failover", "gap"], {}, "restarts")
+    for result in shown:
+        found.table.append(
+            [result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"]
+        )
     for result in results:
-        if result.outcome == "worse":
-            text = f"The {_described(result)}. The tolerance is {100 * result.tolerance:.4g} %."
-            found.findings.append(
-                Finding(text=text, key=result.name, percent=round(100 * (result.change or 0), 1))
-            )
-        elif result.outcome == "unsure" and _looks_worse(result):
-            found.undecided = f"the {_described(result)}; allow more --minutes, or change the tolerance"
-        elif result.outcome == "unsure":
-            found.weak.append(f"the {result.words} varied too much to rule out a slowdown")
+        if result.outcome == UNDECIDED and _looks_worse(result):
+            found.undecided = f"the {result}; allow more --minutes, or change the tolerance"
+        elif result.outcome == UNDECIDED:
+            found.weak.append(f"the {METRICS[result.metric].words} varied too much to rule out a slowdown")
     return found

@@ -168,7 +168,7 @@ class RealQuestions:
             left_s = self._until - time.monotonic()
             seconds = max(seconds, min(left_s, COSTS_BESIDE_SHARE * self.subject.seconds))
         with self._asking(SLOWER, seconds) as inquiry:
-            return costs.answer(inquiry, bench, tolerances)
+            return costs.answer(inquiry, bench, tolerances, self.accepting)
 
     def _tested(self, bench: Bench, hunt: RealHunt, *, required: bool) -> Answer:
         if bench.has_failed:

@@ -64,7 +64,7 @@ class LongTrial(Trial[Usage]):
         only_new_stalls = not self.results and not old.stall
         self.wanted = len(self.pairs)
         if only_new_stalls and len(self.pairs) >= LEAD:
-            self.error = f"unlike the base, the change stalled: {new.stall}"
+            self.error = f"unlike the base, the change got stuck: {new.stall}"
         elif (is_open or only_new_stalls) and len(self.pairs) < PAIRS_MAX:
             self.wanted = max(LEAD, self.wanted + 1)
 
@@ -89,6 +89,7 @@ class LongTrial(Trial[Usage]):
             outcome=NOT_WORSE if lead <= 0 else WORSE if is_clear else UNDECIDED,
             source=median.source,
             place=median.place,
+            setup=f"{self.setup}{self.suffix}",
         )
 
 

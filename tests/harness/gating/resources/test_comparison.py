@@ -7,13 +7,14 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.cost_trials import ranked, slowdowns, undecided
+from harness.gating.cost_trials import ranked, undecided
 from harness.gating.resources import comparison, long_runs
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.leaks import Sizes
 from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
 from harness.gating.resources.memory import Holder
 from harness.gating.setups import Setup, setups
+from harness.gating.slowdowns import slowdowns
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from splitbrain_loader.names import ROOT
@@ -60,7 +61,8 @@ def compare(tmp_path):
             trial.add(number, measure_pair(replace(setup.spec, seed=number + 1), scenario, base))
         assert trial.results
         assert not undecided([trial], ranking(trial))
-        return {finding.key: finding for finding in slowdowns(ranking(trial))}
+        results = comparison.worst([trial]).values()
+        return {finding.key: finding for result in results for finding in slowdowns(ranked([result]))}
 
     return run
 

@@ -5,13 +5,14 @@ from functools import partial
 import pytest
 
 from harness.gating import untested
-from harness.gating.cost_trials import ranked, slowdowns
+from harness.gating.cost_trials import ranked
 from harness.gating.edits import edits
 from harness.gating.resources import comparison, stress_runs
 from harness.gating.resources.stress_setups import StressSetups
 from harness.gating.resources.stress_trials import StressTrials
 from harness.gating.resources.troubles import CALM, LOSSY, MUTED
 from harness.gating.setups import Setup
+from harness.gating.slowdowns import slowdowns
 from harness.planning.spec import RunSpec
 from harness.sim.probes import probing
 
@@ -111,7 +112,7 @@ def stress(tmp_path, monkeypatch):
 )
 def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
     worst = comparison.worst(stress(statement, scenario))
-    keys = [finding.key for finding in slowdowns(ranked(worst.values()))]
+    keys = [finding.key for result in worst.values() for finding in slowdowns(ranked([result]))]
     assert key in keys if is_found else not keys
 
 
