@@ -274,9 +274,10 @@ def _tried(
 ) -> tuple[SearchSpace, Trials]:
     """Try the workloads, and return the search space with those that the system serves.
 
-    Stop as soon as the most telling workloads are known if the hunt ``defers`` the others, or if clusters start slowly,
-    because each failure needs a new cluster. After the monotonic time ``until``, one workload is enough. Workloads
-    that the client names need no trial if time is so short. The last cluster is used to measure the recovery time too.
+    Stop as soon as the most telling workloads are known if the hunt ``defers`` the others, or if clusters start
+    slowly, because each failure needs a new cluster. After the monotonic time ``until``, one workload is enough.
+    Workloads that the client names need no trial if time is so short. The last cluster is used to measure the
+    recovery time too.
     """
     base, trials = space.base, Trials(pending=list(space.workloads))
     measurements: dict[str, Recovery] = {}
