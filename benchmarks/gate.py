@@ -1,13 +1,15 @@
 """How many harmful pull requests does the gate stop, and does it pass the harmless ones?
 
     python benchmarks/gate.py [NAME...] [--minutes M] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1] [--checkout DIR]
+                              [--beside DIR]
 
 Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and the
 ``functions`` that do the harm. Language models that had not seen the gate wrote them. A patch is applied to a clone
 of the last commit, and the gate runs there for that system. If the system is a directory of benchmarks/projects/,
 the patch is for that library instead: its ``sources.sh`` gets the code, and its ``ci/gate.sh`` gates it as root.
 
-``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead.
+``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead. With
+``--beside``, that clone gates each pull request too, directly before this one, and the totals compare the two.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from __future__ import annotations
 import argparse
 import ast
 import json
+import math
 import os
 import shutil
 import subprocess
@@ -23,10 +26,11 @@ import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
+from statistics import median
 from typing import Any, NamedTuple
 
 import yaml
@@ -34,6 +38,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[1]
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
+BESIDE = "beside"
 KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
 LAUNCHER = """#!{python}
 import runpy, sys
@@ -56,11 +61,13 @@ class PullRequest:
 
 
 class Result(NamedTuple):
-    """What one gate has decided. Only a pass has the last three fields."""
+    """What one gate has decided. Only a pass has the last four fields."""
 
     outcome: str
     naming: str = "none"
     """whether the cause that it named is ``right``, ``wrong`` or ``none``"""
+    seconds: float = 0.0
+    amber_rows: int = 0
     is_weak: bool = False
     warnings: int = 0
     warns_at_harm: bool = False
@@ -129,7 +136,7 @@ def run_gate(
         return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True, check=False)
 
 
-def gated(request: PullRequest, seed: int, original: Path, given: argparse.Namespace) -> Result:
+def gated(request: PullRequest, seed: int, original: Path, given: argparse.Namespace, label: str) -> Result:
     """Run the gate in a copy of the clone ``original`` or of a library, and print its result."""
     with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
         clone = Path(name, "clone")
@@ -140,11 +147,12 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
         if not is_applied(request, clone):
             print(f"{request.path.stem}: the patch does not apply", flush=True)
             return Result("error")
-        store = (given.store or clone / "store").resolve() / f"{request.path.stem}-{seed}"
+        store = (given.store or clone / "store").resolve() / label / f"{request.path.stem}-{seed}"
         began = time.monotonic()
         done = run_gate(
             request, clone, original, minutes=given.minutes, seed=seed, jobs=given.jobs, store=store
         )
+        seconds = time.monotonic() - began
         if done.returncode not in OUTCOMES:
             print(f"{request.path.stem}: {done.stderr.strip()}", flush=True)
             return Result("error")
@@ -153,12 +161,21 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
             result, remarks = not_passed(request, sections, OUTCOMES[done.returncode])
         else:
             result, remarks = passed(request, sections, clone)
+            amber = amber_rows((store / "gate/latest/summary.md").read_text("utf-8"))
+            result = result._replace(amber_rows=len(amber))
+            remarks += f"; amber: {', '.join(amber) or 'none'}"
     print(
         f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {result.outcome:<13}"
-        f"{time.monotonic() - began:>4.0f} s  {remarks}",
+        f"{seconds:>4.0f} s  {label:<8}{remarks}",
         flush=True,
     )
-    return result
+    return result._replace(seconds=seconds)
+
+
+def amber_rows(summary: str) -> list[str]:
+    """Return the names of the rows that a Markdown summary marks with a warning sign."""
+    rows = (line.partition("| ⚠") for line in summary.splitlines())
+    return [before.rpartition("|")[2].strip() for before, sign, _ in rows if sign]
 
 
 def findings(sections: list[Any], level: str) -> list[Any]:
@@ -208,17 +225,58 @@ def names_at(scope: ast.AST, line: int, prefix: str = "") -> Iterator[str]:
 def score(requests: list[PullRequest], given: argparse.Namespace) -> int:
     # A hunt takes consecutive seeds, so those of two gates must be far apart.
     cases = [(one, given.seed + 1_000_000 * n) for one in requests for n in range(given.seeds)]
-    by_kind: dict[str, list[Result]] = {kind: [] for kind in KINDS}
-    with compiled_clone(given.checkout.resolve()) as clone, ThreadPoolExecutor(given.at_once) as pool:
-        results = list(pool.map(lambda case: gated(*case, clone, given), cases))
-    for (request, _), result in zip(cases, results, strict=True):
-        by_kind[request.kind].append(result)
-    harmless = by_kind.pop("harmless")
-    print_totals("harmful", [one for some in by_kind.values() for one in some])
-    print_totals("harmless", harmless)
-    namings = [one.naming for one in by_kind["bug"]]
-    print(f"of {len(namings)} bugs, {namings.count('right')} named right and {namings.count('wrong')} wrong")
-    return int(any(one.outcome != "passed" for one in harmless) or Result("error") in results)
+    checkouts = {BESIDE: given.beside, "": given.checkout} if given.beside else {"": given.checkout}
+    with ExitStack() as closing:
+        clones = {
+            label: closing.enter_context(compiled_clone(path.resolve())) for label, path in checkouts.items()
+        }
+
+        def in_each(case: tuple[PullRequest, int]) -> dict[str, Result]:
+            return {label: gated(*case, clone, given, label) for label, clone in clones.items()}
+
+        with ThreadPoolExecutor(given.at_once) as pool:
+            results = list(zip((request for request, _ in cases), pool.map(in_each, cases), strict=True))
+    for label, path in checkouts.items():
+        print(f"\n{path}")
+        print_scores([(request.kind, each[label]) for request, each in results])
+    if given.beside:
+        print_comparison([(request, each[BESIDE], each[""]) for request, each in results])
+    outcomes = [(request.kind, each[""].outcome) for request, each in results]
+    return int(any(one == "error" or (kind == "harmless" and one != "passed") for kind, one in outcomes))
+
+
+def print_scores(results: list[tuple[str, Result]]) -> None:
+    print_totals("harmful", [one for kind, one in results if kind != "harmless"])
+    print_totals("harmless", [one for kind, one in results if kind == "harmless"])
+    if bugs := [one for kind, one in results if kind == "bug" and one.outcome != "error"]:
+        namings = [one.naming for one in bugs]
+        print(f"of {len(bugs)} bugs, {namings.count('right')} named right and {namings.count('wrong')} wrong")
+        print(f"median time to stop a bug: {time_to_stop(bugs):.1f} s")
+
+
+def time_to_stop(results: list[Result]) -> float:
+    """Return the median time until the gate has ended. A change that it has not stopped counts as never."""
+    return median(one.seconds if one.outcome == "stopped" else math.inf for one in results)
+
+
+def print_comparison(results: list[tuple[PullRequest, Result, Result]]) -> None:
+    """Compare the earlier release with this one, on the harmful changes that both could gate."""
+    harmful = [
+        (request, old, new)
+        for request, old, new in results
+        if request.kind != "harmless" and "error" not in (old.outcome, new.outcome)
+    ]
+    print()
+    if bugs := [(old, new) for request, old, new in harmful if request.kind == "bug"]:
+        before, now = time_to_stop([old for old, _ in bugs]), time_to_stop([new for _, new in bugs])
+        print(
+            f"median time to stop {len(bugs)} bugs: {now:.1f} s, beside {before:.1f} s; ratio {now / before:.2f}"
+        )
+    passing = [(request.path.stem, old, new) for request, old, new in harmful if new.outcome == "passed"]
+    missed = [name for name, old, _ in passing if old.outcome != "passed"]
+    green = [name for name, old, new in passing if old.amber_rows and not new.amber_rows]
+    print(f"harmful changes that pass only now: {', '.join(missed) or 'none'}")
+    print(f"harmful changes that had an amber row, and now have none: {', '.join(green) or 'none'}")
 
 
 def print_totals(kind: str, results: list[Result]) -> None:
@@ -227,6 +285,10 @@ def print_totals(kind: str, results: list[Result]) -> None:
     weak, warned = sum(one.is_weak for one in results), sum(one.warnings > 0 for one in results)
     at_harm = f" ({sum(one.warns_at_harm for one in results)} in a harmful function)" * (kind == "harmful")
     print(f"{len(results)} {kind} changes: {counts}; passes: {weak} weak, {warned} with a warning{at_harm}")
+    green = sum(one.outcome == "passed" and not one.amber_rows for one in results)
+    print(
+        f"  {green} passed without an amber row; amber rows in all: {sum(one.amber_rows for one in results)}"
+    )
 
 
 def main() -> int:
@@ -244,6 +306,7 @@ def main() -> int:
     parser.add_argument("--store", type=Path, help="keep the gates' reports in this directory")
     parser.add_argument("--patches", type=Path, default=ROOT / "benchmarks/pull_requests", metavar="DIR")
     parser.add_argument("--checkout", type=Path, default=ROOT, metavar="DIR")
+    parser.add_argument("--beside", type=Path, metavar="DIR")
     given = parser.parse_args()
     paths = sorted(given.patches.resolve().rglob("*.patch"))
     requests = [

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import secrets
 import sys
-from collections.abc import Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
 from traceback import extract_tb
@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from harness.cli.common import (
     DEFAULT_STORE,
-    STYLES,
     AllRunsOption,
     JobsOption,
     JunitOption,
     StoreOption,
     SummaryOption,
+    VerboseOption,
     open_store,
     say,
     say_if_uncompiled,
@@ -32,8 +32,10 @@ from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
 from harness.storage.gate_origin import GATES, record_change
-from harness.storage.store import Store, slug, write_atomic
+from harness.storage.store import Store, create_root, short_path, slug, write_atomic
+from splitbrain_io.console import detail, is_verbose
 from splitbrain_io.printable import printable
+from splitbrain_io.progress import status_line
 from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
@@ -133,6 +135,7 @@ def gate(
     ] = None,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if the pass is weak.")] = False,
     dask: DaskOption = None,
+    verbose: VerboseOption = False,  # noqa: ARG001 (its callback applies it)
     **flags: Any,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
@@ -167,7 +170,8 @@ def gate(
     outputs = [path.resolve() for path in (store, junit, summary) if path]
     fault_runs = 1 if min_fault_runs is None else min_fault_runs
     choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, fault_runs)
-    scope = scope_of(base, specs, build, choices, outputs, say)
+    with _progress("reading the change") as note:
+        scope = scope_of(base, specs, build, choices, outputs, note)
     remote = _remote(dask, jobs, scope, outputs)
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     given = [
@@ -192,22 +196,40 @@ def gate(
     where = open_store(store)
     directory = _new_directory(where, commit or slug(Path(base).name), seed)
     record_change(directory, decision.versions)
-    say(decision.versions)
+    say(f"{decision.versions} Seed {seed}.")
     if scope.names:
-        say(f"affected: {', '.join(scope.names)}; again: {decision.command}")
+        detail(f"affected: {', '.join(scope.names)}; again: {decision.command}")
     if scope.protocols:
         say_if_uncompiled()
     jobs = jobs or os.cpu_count() or 1
     budget = minutes or PROTOCOL_MINUTES
     runs = PROTOCOL_RUNS if min_runs is None else min_runs
     floor = Floor(runs, budget_s=60 * budget, is_required=budget >= PROTOCOL_MINUTES)
-    asking = Gate(
-        scope.change, commit, floor, seed, jobs, tolerances, require_tested, where, directory, say, remote
-    )
-    with remote.cluster if remote else nullcontext():
+    with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:
+        asking = Gate(
+            scope.change,
+            commit,
+            floor,
+            seed,
+            jobs,
+            tolerances,
+            require_tested,
+            where,
+            directory,
+            note,
+            remote,
+            decision.ref,
+        )
         decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
     return VERDICT_CODES[decision.verdict]
+
+
+@contextmanager
+def _progress(first: str) -> Iterator[Callable[[str], None]]:
+    """Yield a function that shows what the gate is doing. With ``--verbose``, every line stays."""
+    with status_line(first) as show:
+        yield say if is_verbose() else show
 
 
 def _remote(scheduler: str | None, jobs: int | None, scope: Scope, outputs: Sequence[Path]) -> Remote | None:
@@ -239,20 +261,18 @@ def _arguments(**values: object) -> list[Argument]:
 
 def _report(decision: Decision, directory: Path, copies: Sequence[tuple[Path, str]]) -> None:
     """Write and print the decision. ``copies`` are further files, each with the flag that named it."""
-    from harness.gating import reports  # noqa: PLC0415
+    from harness.gating import reports, terminal  # noqa: PLC0415
 
     page = reports.write(decision, directory)
     for path, flag in copies:
         write_atomic(path, reports.junit(decision) if flag == "--junit" else reports.markdown(decision))
-    say("")
     for section in decision.sections:
-        first, *rest = reports.console_lines(section)
-        say(first, STYLES[section.answer.verdict])
-        for line in rest:
-            say(line)
+        for text in reports.console_lines(section):
+            detail(text)
     if os.environ.get("GITHUB_ACTIONS") == "true":
         sys.stdout.writelines(f"{line}\n" for line in reports.github_annotations(decision))
-    say(f"{decision.headline}; report: {page}", STYLES[decision.verdict])
+    for line in terminal.lines(decision, short_path(page)):
+        say(*line)
 
 
 def _import_protocols() -> None:
@@ -322,8 +342,5 @@ def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
 
 def _new_directory(store: Store, commit: str, seed: int) -> Path:
     """Create the gate's directory. If that creates the store, git is told to ignore it."""
-    is_new = not store.root.exists()
-    directory = Store(store.root / GATES).new(commit[:10], seed)
-    if is_new:
-        write_atomic(store.root / ".gitignore", "*\n")
-    return directory
+    create_root(store.root)
+    return Store(store.root / GATES).new(commit[:10], seed)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import linecache
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
+from textwrap import dedent
 from typing import Literal
 
 import msgspec
@@ -15,13 +17,18 @@ import msgspec
 from checkers.result import Verdict
 from harness.campaigns.dask_copies import Copies, CopyPool
 from harness.campaigns.worker_pool import LocalPool
-from harness.diagnosis.console import run_headline
+from harness.diagnosis import prose
+from harness.diagnosis.case import of_run
+from harness.diagnosis.findings import findings, of_smallest
+from harness.diagnosis.headline import Headline
+from harness.diagnosis.headline import headline as diagnosed
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
+from harness.storage import run_reader
 
-HEADLINE_MAX = 2
+SYMPTOM_MAX, SOURCE_LINES_MAX = 220, 20
 
 
 @dataclass(frozen=True)
@@ -70,7 +77,12 @@ class Finding(msgspec.Struct, kw_only=True):
 
     text: str
     """one or two sentences"""
-    level: Literal["failure", "warning"] = "failure"
+    level: Literal["failure", "warning", "note"] = "failure"
+    """A warning is something that a reviewer can act on. A note is only for the report."""
+    symptom: str = ""
+    """for a failed run: what a client saw, or which invariant was violated"""
+    proof: str = ""
+    """one sentence that says why the change is blamed"""
     key: str = ""
     """One word by which a checked-in line can accept the finding, the same for every seed. Empty if none can."""
     percent: float | None = None
@@ -79,6 +91,8 @@ class Finding(msgspec.Struct, kw_only=True):
     places: list[Place] = []
     run: str = ""
     """the directory of a run that shows it, with a report"""
+    steps: str = ""
+    """the report whose sequence diagram opens at the step that does the harm"""
     functions: list[str] = []
     """the changed functions that an experiment has shown to cause it"""
     source: str = ""
@@ -91,12 +105,20 @@ class Finding(msgspec.Struct, kw_only=True):
         """Whether it keeps the change from being merged."""
         return self.level == "failure" and not self.accepted
 
+    @property
+    def warns(self) -> bool:
+        return self.level == "warning" and not self.accepted
+
 
 class Answer(msgspec.Struct, kw_only=True):
     """The answer to one question."""
 
     summary: str
     """one sentence that says what was checked"""
+    brief: str = ""
+    """what a pass has shown, in a few words for its row"""
+    conclusion: str = ""
+    """a sentence for the verdict, if the whole gate passes without a warning"""
     findings: list[Finding] = []
     undecided: str = ""
     """why all or part of the question is still open; empty if it is not"""
@@ -106,10 +128,8 @@ class Answer(msgspec.Struct, kw_only=True):
     """the report of the campaign behind the answer"""
     skipped: bool = False
     """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
-    is_partial: bool = False
-    """whether the answer is yes only in part, even if nothing needs a warning"""
     weak: list[str] = []
-    """why a pass says little, as phrases for the headline"""
+    """why a pass says little; each phrase also says what to do"""
     tolerated: list[str] = []
     """lines that say what the runs let pass, such as crashes and restarts"""
 
@@ -120,8 +140,31 @@ class Answer(msgspec.Struct, kw_only=True):
         return "unknown" if self.undecided else "valid"
 
 
+def numbered_lines(places: Sequence[Place]) -> str:
+    """Return the code at these places, whose paths are still absolute."""
+    lines = []
+    for place in places:
+        numbers = range(place.first, min(place.last, place.first + SOURCE_LINES_MAX) + 1)
+        code = dedent("\n".join(linecache.getline(place.file, number).rstrip() for number in numbers))
+        lines += [f"{number:>5}  {line}" for number, line in enumerate(code.split("\n"), place.first)]
+    return "\n".join(lines)
+
+
 def headline(run: Path) -> list[str]:
-    """Return the first lines of a stored run's diagnosis, for the details of a finding."""
+    """Return the guarantee that a stored run has violated, and how, for the details of a finding."""
+    if (found := _diagnosis(run)) is None:
+        return []
+    return [f"Guarantee: {found.promise}", found.title] if found.promise else [found.title]
+
+
+def symptom(run: Path) -> str:
+    """Return the worst anomaly of a stored run as a sentence; empty if it has none."""
+    found = _diagnosis(run)
+    return prose.cut(found.title, SYMPTOM_MAX) if found else ""
+
+
+def _diagnosis(run: Path) -> Headline | None:
     with suppress(UsageError, OSError, msgspec.MsgspecError):
-        return run_headline(run)[:HEADLINE_MAX]
-    return []
+        case = of_run(run_reader.read(run))
+        return diagnosed(*(of_smallest(case) or (case, findings(case, []))))
+    return None

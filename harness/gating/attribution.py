@@ -30,7 +30,7 @@ LEANING = 0.11
 """At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
 ROUNDS_TO_CLEAR = 10
 """a failure that recurs in 30 % of its repetitions stays away from this many in 3 % of the cases"""
-OLD_FAILURES = "the base's own failures can hide a new one"
+OLD_FAILURES = "the base's own failures can hide a new one; fix them first, or review the change by hand"
 """why a pass is weak"""
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]

@@ -90,6 +90,7 @@ class BaseChecks:
         if is_relaxed or (run and self._transfer.fields.keys() - {*INVARIANTS, "monitors"}):
             found.findings[0].key = RELAXED
         found.summary = f"{answer.summary} The new code was run under the base's checks. {found.summary}"
+        found.brief = "The change edits checks, and has no new failure under those of the base."
         found.findings += answer.findings
         found.weak = answer.weak
         return found
@@ -106,7 +107,7 @@ def _add_misfit(answer: Answer, why: str) -> None:
     answer.findings.append(
         Finding(text=f"A check of the base does not fit the new code: {why}.", level="warning")
     )
-    answer.weak = ["not all of the base's checks fit the new code"]
+    answer.weak = ["not all of the base's checks fit the new code; review the new checks by hand"]
 
 
 def _fails_own_checks(run: Path) -> bool:

@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -18,7 +19,7 @@ from harness.campaigns.limits import Limits
 from harness.campaigns.runner import TREND_FILE
 from harness.campaigns.workload_totals import overall, tolerated_lines
 from harness.errors import HarnessError, UsageError
-from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.answers import Answer, Finding, Inquiry, headline, numbered_lines, symptom
 from harness.gating.attribution import OLD_FAILURES
 from harness.gating.cause import explanation
 from harness.gating.edits import Edit
@@ -37,11 +38,12 @@ from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
-from harness.shrinking.inspection import record_steps
+from harness.shrinking.inspection import record_blame, record_steps
 from harness.shrinking.search import shrink
+from harness.storage.steps_file import Blame
 from harness.storage.store import Store, utc_now
-from nemeses.phrases import count
-from splitbrain_io.console import console
+from nemeses.phrases import count, listing
+from splitbrain_io.console import console, say
 
 RUNS_MIN = 50
 """with fewer valid runs than this, a hunt without a failure says too little even for a weak pass"""
@@ -194,10 +196,11 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
     valid = hunter.valid
     found = Answer(
         summary=_summary(hunter, valid),
+        brief=f"No new failure in {count(valid + _invalid(hunter), 'simulated run')} with faults.",
         findings=findings,
         undecided=_undecided(hunter, valid),
         report=str(page),
-        weak=list(_weaknesses(hunter, inquiry.jobs)),
+        weak=[] if hunter.new else list(_weaknesses(hunter, inquiry.jobs)),
         tolerated=tolerated_by(hunter.runner.state.tried),
     )
     if valid < hunter.floor.runs and hunter.new is None:
@@ -214,17 +217,12 @@ def tolerated_by(tried: Tried | None) -> list[str]:
 def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
     if hunter.old:
         yield OLD_FAILURES
-    differing = hunter.scheduler.differing
-    if hunter.origins.base_is_complete and not differing:
-        yield "no run reached a difference from the base, which is expected only of a refactoring"
-    elif hunter.origins.base_is_complete and differing < DIFFERING_MIN:
-        yield f"only {differing} of {count(hunter.scheduler.runs, 'run')} reached a difference from the base"
     if unvaried := [name for name in hunter.settings if name in hunter.short.unvaried]:
-        yield f"the change reads settings that no short run varied ({', '.join(unvaried)})"
+        yield f"no short run varied {listing(unvaried)}, which the change reads; add it to `tuned` or `small`"
     workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
     share = hunter.scheduler.cpu_share * workers_per_core
     if share < CPU_SHARE_MIN:
-        yield f"the hunt got only {int(share * 100)}% of its CPU time"
+        yield f"the hunt got only {int(share * 100)}% of its CPU time; run the gate on a less busy machine"
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:
@@ -233,9 +231,9 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
     text = f"{retried}{_verdicts(hunter, valid)}"
     if hunter.scheduler.differing:
         runs = count(hunter.scheduler.differing, "run")
-        return f"{text} In at least {runs}, the base responded differently to copies of the inputs."
+        return f"{text} In at least {runs}, a node behaved differently from the base."
     if hunter.new is None and hunter.origins.base_is_complete:
-        return f"{text} Apart from timeouts, the short runs showed no difference from the base, which proves nothing."
+        return f"{text} Apart from timeouts, no node was seen to behave differently from the base."
     return text
 
 
@@ -262,37 +260,56 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
     if entry := next((one for one in broken if one.number > FIRST), None):
         return f"{entry.why} ({hunter.runner.folder / entry.folder})"
     if hunter.origins.undecided:
-        return f"{hunter.origins.undecided[0]} looks more frequent than on the base, but not significantly"
+        return f"{hunter.origins.undecided[0]} may be more frequent than on the base; try another --seed"
     if hunter.origins.has_new:
         return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
     if valid < RUNS_MIN:
         advice = hunter.floor.advice(valid / RUNS_MIN, hunter.hunted_s)
         return f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; {advice}"
     if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
-        return "more runs were unknown than valid"
+        return "most runs could not be checked; the report of the hunt says why"
     return ""
 
 
 def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
     directory = hunter.runner.folder / entry.folder
-    inquiry.note(f"found {entry.sign}; minimizing it and looking for its cause")
-    spec, smallest = load_spec(directory)[0], None
+    say(f"Found a new failure: {entry.sign}.")
+    inquiry.note("minimizing the failure and looking for its cause")
+    smallest = None
     with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
         smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
     if smallest is None:
         record_steps(directory)
-    run_report(directory)
-    details = headline(directory)
-    if not hunter.origins.base_is_complete:
-        text = f"Failure: {entry.sign}. The base cannot be run without this change, so it counts as new."
-        return Finding(text=text, details=details, run=str(directory))
-    if smallest is not None and not hunter.origins.fails_on_base(small := load_spec(smallest)[0]):
-        spec = small
-    found = explanation.explain(spec, entry.sign, inquiry.base, changed, time.monotonic() + EXPLAIN_S)
-    return Finding(
+    finding = Finding(
         text=f"New failure: {entry.sign}.",
-        details=[*details, *found.lines()],
-        places=found.places,
-        functions=found.names,
+        symptom=symptom(directory),
+        details=headline(directory),
         run=str(directory),
     )
+    if hunter.origins.base_is_complete:
+        shown = (
+            smallest if smallest and not hunter.origins.fails_on_base(load_spec(smallest)[0]) else directory
+        )
+        until = time.monotonic() + EXPLAIN_S
+        cause = explanation.explain(load_spec(shown)[0], entry.sign, inquiry.base, changed, until)
+        finding.proof = cause.lines()[0]
+        finding.details += cause.lines()
+        finding.places, finding.functions = cause.places, cause.names
+        if _mark_step(shown, cause) and shown == (
+            smallest or directory
+        ):  # a report opens with the smallest run
+            finding.steps = str(directory / "report.html")
+    else:
+        finding.proof = "The base cannot be run without this change, so the failure counts as new."
+        finding.details.append(finding.proof)
+    run_report(directory)
+    return finding
+
+
+def _mark_step(run: Path, cause: explanation.Cause) -> bool:
+    """Mark the harmful step in a run's sequence diagram, and return whether it has one."""
+    if cause.moment is None:
+        return False
+    first, _, *rest = cause.lines()
+    blame = Blame(cause.moment.node, cause.moment.step, first, rest, numbered_lines(cause.places))
+    return record_blame(run, blame)

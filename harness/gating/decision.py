@@ -8,7 +8,6 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
-from nemeses.phrases import listing
 
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
@@ -19,21 +18,16 @@ TESTED = "Was the change tested?"
 """real systems and stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
 ANNOTATIONS_MAX = 5
 """how many lines the warnings of ``NOTICED`` mark in a pull request"""
-SKIPPED_MAX = 10
-_WORDS = {
-    CORRECT: ("yes", "no"),
-    CHECKED: ("yes", "no"),
-    DEPLOYABLE: ("yes", "no"),
-    SLOWER: ("no", "yes"),
-    NOTICED: ("yes", "no"),
-    TESTED: ("yes", "no"),
+STATEMENTS = {
+    CORRECT: "Correct",
+    CHECKED: "Checks intact",
+    DEPLOYABLE: "Deployable",
+    SLOWER: "No slower",
+    NOTICED: "Exercised",
+    TESTED: "Exercised",
 }
-"""question -> the answer that passes, and the one that fails"""
-HEADLINES = {
-    "valid": "The change can be merged",
-    "invalid": "The change cannot be merged",
-    "unknown": "Inconclusive: the change has not passed",
-}
+"""People read these. The questions name the answers in ``gate.json`` and in JUnit XML."""
+Word = Literal["passed", "warning", "accepted", "not checked", "undecided", "failed"]
 
 
 class Section(msgspec.Struct):
@@ -45,24 +39,24 @@ class Section(msgspec.Struct):
     seconds: float = 0.0
 
     @property
-    def title(self) -> str:
-        return f"{self.protocol}: {self.question}" if self.protocol else self.question
+    def statement(self) -> str:
+        return STATEMENTS[self.question]
 
     @property
-    def word(self) -> str:
-        """The answer in a word or two."""
-        passes, fails = _WORDS[self.question]
-        if self.answer.verdict != "valid":
-            return fails if self.answer.verdict == "invalid" else "inconclusive"
-        if self.answer.skipped:
+    def title(self) -> str:
+        return f"{self.protocol}: {self.statement}" if self.protocol else self.statement
+
+    @property
+    def word(self) -> Word:
+        """The result of checking the statement."""
+        answer = self.answer
+        if answer.verdict != "valid":
+            return "failed" if answer.verdict == "invalid" else "undecided"
+        if answer.weak or any(finding.warns for finding in answer.findings):
+            return "warning"
+        if answer.skipped:
             return "not checked"
-        if any(finding.accepted and finding.level == "failure" for finding in self.answer.findings):
-            return f"{fails}, but accepted"
-        if self.question == NOTICED and (self.answer.findings or self.answer.is_partial):
-            return "not every one"
-        if self.answer.findings:
-            return "not all of it" if self.question == TESTED else f"{passes}, with a warning"
-        return f"{passes}, on weak evidence" if self.answer.weak else passes
+        return "accepted" if any(finding.accepted for finding in answer.findings) else "passed"
 
 
 class Decision(msgspec.Struct, kw_only=True):
@@ -100,29 +94,31 @@ class Decision(msgspec.Struct, kw_only=True):
 
     @property
     def weaknesses(self) -> list[str]:
-        """Why a pass says little. A reason names its protocols, unless it applies to all."""
+        """Why a pass says little."""
         if self._of_answers != "valid":
             return []
-        everyone = {section.protocol for section in self.sections} - {""}
-        protocols: dict[str, set[str]] = {}
-        for section in self.sections:
-            for reason in section.answer.weak:
-                protocols.setdefault(reason, set()).update({section.protocol} - {""} or everyone)
-        return [
-            reason if names == everyone else f"{reason} ({', '.join(sorted(names))})"
-            for reason, names in protocols.items()
-        ]
+        return list(dict.fromkeys(reason for section in self.sections for reason in section.answer.weak))
+
+    @property
+    def systems(self) -> set[str]:
+        return {section.protocol for section in self.sections} - {""}
+
+    @property
+    def word(self) -> Word:
+        if self.verdict != "valid":
+            return "failed" if self.verdict == "invalid" else "undecided"
+        return "warning" if any(section.word == "warning" for section in self.sections) else "passed"
 
     @property
     def headline(self) -> str:
-        if self.skipped and not self.sections:
-            return f"Nothing was run, because the change edits only {listing(self.skipped, SKIPPED_MAX)}"
-        if not self.sections:
-            return "The change affects no system under test, so nothing was run"
-        if self.weaknesses:
-            why = "because --strict rejects a weak pass" if self.is_strict else "but the pass is weak"
-            return f"{HEADLINES[self.verdict]}, {why}: {'; '.join(self.weaknesses)}"
-        return HEADLINES[self.verdict]
+        if self.weaknesses and self.is_strict:
+            return "Inconclusive: --strict rejects a weak pass"
+        return {
+            "passed": "Passed",
+            "warning": f"Passed {'weakly' if self.weaknesses else 'with a warning'}: review before you merge",
+            "undecided": "Inconclusive: do not merge yet",
+            "failed": "Failed: do not merge",
+        }[self.word]
 
     @property
     def versions(self) -> str:

@@ -18,7 +18,7 @@ from harness.campaigns.jobs import DiedError, Failure, Job, attempt
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating import real_upgrades
-from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.answers import Answer, Finding, Inquiry, headline, symptom
 from harness.gating.attribution import CHANGE, OLD_FAILURES, Case, Origin
 from harness.gating.definitions import place_of
 from harness.gating.formats import Difference, by_tag, differences
@@ -64,7 +64,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     is_upgraded = real is not None and not real.run.unknown
     origins = {*simulation.failures, *(real.failures if real else ())}
     if "undecided" in origins:
-        undecided = "a failed upgrade could not be attributed to either version"
+        undecided = "a failed upgrade could not be attributed to either version; allow more --minutes"
     if host_changed and breaks.any:
         undecided = (
             "real nodes would fail at the break, so merge the change to the log or transport separately"
@@ -74,10 +74,16 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         undecided = f"only real nodes can check this change, and their upgrade gave no result: {why}"
     if simulation.checked < CHECKED_MIN and not breaks.any:
         runs = count(simulation.runs, "simulated run")
-        undecided = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
+        undecided = (
+            f"only {simulation.checked} of {runs} had an upgrade that could be checked; allow more --minutes"
+        )
     summary = _summary(new, simulation, is_upgraded if can_be_real else None)
     return Answer(
-        summary=summary, findings=findings, undecided=undecided, weak=[OLD_FAILURES] * ("old" in origins)
+        summary=summary,
+        brief=f"No incompatibility in the formats, or in {count(simulation.checked, 'simulated upgrade')}.",
+        findings=findings,
+        undecided=undecided,
+        weak=[OLD_FAILURES] * ("old" in origins),
     )
 
 
@@ -187,6 +193,7 @@ def _failure(origin: Origin, what: str, key: str, details: list[str], directory:
         text=f"{TEXTS[origin]}: {what.removesuffix('.')}.",
         level="failure" if origin in ("new", "mixed") else "warning",
         key=key if origin == "mixed" else "",
+        symptom=symptom(directory),
         details=details,
         run=str(directory),
     )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import linecache
 import os
 import sys
 import time
@@ -30,13 +29,14 @@ from harness.gating import (
     surroundings,
     untested,
 )
-from harness.gating.answers import Answer, Inquiry, Place
+from harness.gating.answers import Answer, Inquiry, numbered_lines
 from harness.gating.change import HOST, Change, is_ours
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Section
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, STATEMENTS, Section
 from harness.gating.edits import Edit
 from harness.gating.floor import FIRST_TURN_SHARE, Floor
 from harness.gating.mutation import selection
 from harness.gating.mutation.question import Mutations, wanted_s
+from harness.gating.reach import Reach
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
 from harness.gating.refactorings import simplifications, without_refactorings
@@ -54,7 +54,6 @@ DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.4
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
 BASE_CHECKS_SHARE = 0.6
 """the share of the hunt's time that runs under the base's checks, if the change edits them"""
-SOURCE_LINES_MAX = 20
 OF_A_PROTOCOL = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
 
 
@@ -129,6 +128,8 @@ class Gate:
     directory: Path
     note: Callable[[str], None]
     remote: Remote | None = None
+    ref: str = "the base"
+    """the base as the user named it"""
 
     def __post_init__(self) -> None:
         self.seconds = self.floor.budget_s
@@ -138,6 +139,7 @@ class Gate:
         self._risky: dict[Edit, None] = {}
         """the edits with new logic for the nodes"""
         self._mutations = Mutations()
+        self._reach = Reach(self.ref)
         self._copies: Copies | None = None
         self._has_bug = False
         """whether a hunt has found a new failure"""
@@ -184,16 +186,17 @@ class Gate:
         return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
 
     def _ask_whether_noticed(self, protocols: Sequence[Affected], *, has_real_nodes: bool) -> None:
-        if self._has_bug:
+        if not self._may_pass():
             self._add(Section("", NOTICED, skipped.after_failure()))
             return
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
             answer = untested.answer(
                 changed, self._executed, required=self.require_tested, risky=[*self._risky]
             )
-            self._mutations.add_to(answer, may_pass=self._may_pass())
-            if self._may_pass() and (runs := self._mutations.rare_differences) is not None:
+            self._mutations.add_to(answer)
+            if (runs := self._mutations.rare_differences) is not None:
                 untested.add_barely_reached(answer, [*self._risky] if runs else self._doubtful(), runs)
+            self._reach.add_to(answer, [*self._risky])
         else:
             answer = skipped.not_simulated()
         if not has_real_nodes:
@@ -259,6 +262,7 @@ class Gate:
                 hunter.resume(inquiry, self.floor)
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
+        self._reach.add(protocol.name, hunter, has_new_logic=bool(risky))
         if risky and hunter.origins.base_is_complete and self._may_pass():
             self._mutations.count_differences(hunter)
         if mutants_s and not (hunter.new or hunter.aborted):
@@ -270,6 +274,8 @@ class Gate:
         if not (self._has_bug or self._executed.issuperset(statements)):
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
+        if not (self._has_bug or self._may_pass()):
+            skipped.add_early_end(answer)
         skipped.add_data_files(answer, protocol.data_files)
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
@@ -335,7 +341,7 @@ class Gate:
     def _inquiry(self, protocol: Affected, question: str, seconds: float) -> Inquiry:
         left_s = max(seconds, self._until - time.monotonic())
         self.note(
-            f"{protocol.name}: {question} (up to {seconds:.0f} s; about {left_text(left_s)} in simulation)"
+            f"{protocol.name}: {STATEMENTS[question]}? (up to {max(0, seconds):.0f} s; about {left_text(left_s)})"
         )
         directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
         until = time.monotonic() + seconds
@@ -351,7 +357,7 @@ class Gate:
         """Add an answer, with its findings accepted where a line says so, and their files relative to the root."""
         for finding in section.answer.findings:
             acceptance.accept(self._accepting, section.protocol, finding)
-            finding.source = "\n".join(_numbered_lines(finding.places))
+            finding.source = numbered_lines(finding.places)
             finding.places = [
                 msgspec.structs.replace(
                     place, file=Path(os.path.relpath(place.file, self.change.root)).as_posix()
@@ -359,12 +365,6 @@ class Gate:
                 for place in finding.places
             ]
         self._sections.append(section)
-
-
-def _numbered_lines(places: Sequence[Place]) -> Iterator[str]:
-    for place in places:
-        for number in range(place.first, min(place.last, place.first + SOURCE_LINES_MAX) + 1):
-            yield f"{number:>5}  {linecache.getline(place.file, number).rstrip()}"
 
 
 def _executed_by_import(protocol: Affected, root: Path) -> set[Statement]:

@@ -84,8 +84,13 @@ def without_refactorings(change: Change, changed: Sequence[Edit], files: Iterabl
     before = {file: ast.parse(change.before(Path(file))) for file in edited}
     after = {file: _parsed(Path(file)) for file in edited}
     others = [_parsed(file) for file in files if file.suffix == ".py" and str(file) not in edited]
+    former = {(file, name): one for file, module in before.items() for name, one in functions(module)}
     adopt_names([*before.values()], [*after.values()])
-    same = _same(_Version(before), _Version(after), others)
+    old = _Version(before)
+    same = _same(old, _Version(after), others)
+    # A renamed function is not deleted, unless another module has a use for its former name.
+    kept, elsewhere = {old.functions[key] for key in same if key in old.functions}, names_in(others)
+    same |= {key for key, one in former.items() if one in kept and key[1].rpartition(".")[2] not in elsewhere}
     sources = (
         by_function(change.before(Path(e.file)), e.file).get(e.function, []) for e in changed if e.function
     )

@@ -1,9 +1,8 @@
-"""Presents a gate's decision: for a terminal, as Markdown and annotations for a pull request, as JUnit and HTML."""
+"""Presents a gate's decision: as Markdown and annotations for a pull request, as JUnit and HTML."""
 
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,19 +12,32 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 import msgspec
 
 from harness.campaigns.markdown_summary import escaped, markdown_table
-from harness.gating import acceptance
+from harness.gating import summary
 from harness.gating.answers import Finding
-from harness.gating.decision import ANNOTATIONS_MAX, CHECKED, NOTICED, Decision, Section
+from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
+from harness.gating.summary import Point, actions, heading, worst_first
 from harness.report import assets
-from harness.shrinking import regression
-from harness.storage import shrunk
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
 
 DECISION_FILE, SUMMARY_FILE, JUNIT_FILE, REPORT_FILE = "gate.json", "summary.md", "junit.xml", "report.html"
-MARKS, WARNING_MARK = {"valid": "✅", "invalid": "❌", "unknown": "❓"}, "⚠"
-FINDINGS_MAX = 5
-"""how many findings of one question the summary and the terminal show"""
+MARKS = {
+    "passed": "✅",
+    "accepted": "✅",
+    "failed": "❌",
+    "undecided": "❓",
+    "warning": "⚠",
+    "not checked": "○",
+}
+TONES = {
+    "passed": "valid",
+    "accepted": "expected",
+    "failed": "invalid",
+    "undecided": "unknown",
+    "warning": "warning",
+    "not checked": "not-checked",
+}
+"""the classes that give a result its colour and sign on the page"""
 
 
 def write(decision: Decision, directory: Path) -> Path:
@@ -45,46 +57,9 @@ def _encodable(value: Any) -> Any:
     return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value
 
 
-def _heading(finding: Finding) -> str:
-    where = f"{finding.places[0].file}:{finding.places[0].first}: " if finding.places else ""
-    accepted = f" Accepted because {finding.accepted}" if finding.accepted else ""
-    return f"{where}{finding.text}{accepted}"
-
-
-def _actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
-    """Yield what the author can do about a finding, each with the command or the line to copy."""
-    if finding.run:
-        yield "Replay it", shlex.join(["splitbrain", "replay", finding.run])
-        if (test := Path(finding.run, shrunk.FOLDER, regression.FILE)).is_file():
-            yield "Confirm a fix", shlex.join(["pytest", str(test)])
-    line = acceptance.suggestion(section.protocol, finding)
-    if finding.stops and line:
-        yield f"If it is intended, add this line to {acceptance.FILE}", line
-    elif _awaits_acceptance(finding):
-        yield f"If the base has it too, add this line to {acceptance.FILE}", line
-
-
-def _awaits_acceptance(finding: Finding) -> bool:
-    return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
-
-
-def _worst_first(section: Section) -> list[Finding]:
-    return sorted(section.answer.findings, key=lambda one: (not one.stops, not _awaits_acceptance(one)))
-
-
-def _shown(section: Section) -> list[Finding]:
-    """Return the findings for the summary. No edit to a check may hide behind others."""
-    return _worst_first(section)[: None if section.question == CHECKED else FINDINGS_MAX]
-
-
-def _omitted(section: Section) -> list[str]:
-    more = len(section.answer.findings) - len(_shown(section))
-    return [f"The report has {more} more."] if more > 0 else []
-
-
 def _described(section: Section, finding: Finding) -> list[str]:
-    actions = (f"{what}: {text}" for what, text in _actions(section, finding))
-    return [" ".join(line.split()) for line in (_heading(finding), *finding.details, *actions)]
+    remedies = (f"{what}: {text}" for what, text in actions(section, finding))
+    return [" ".join(line.split()) for line in (heading(finding), *finding.details, *remedies)]
 
 
 def _outcome(section: Section) -> str:
@@ -93,67 +68,45 @@ def _outcome(section: Section) -> str:
     return " ".join(f"{answer.summary}{still_open}".split())
 
 
-def _reason(section: Section) -> str:
-    """Say why an answer fails the change, or why it is still open."""
-    stops = (_heading(finding) for finding in section.answer.findings if finding.stops)
-    return next(stops, f"Still open: {section.answer.undecided}.")
-
-
-def _has_warning(section: Section) -> bool:
-    answer = section.answer
-    return answer.verdict == "valid" and bool(answer.findings or answer.skipped or answer.weak)
-
-
-def _tone(section: Section) -> str:
-    """Return the class that gives an answer its colour and sign on the page."""
-    answer = section.answer
-    if not _has_warning(section):
-        return answer.verdict
-    return "expected" if any(finding.accepted for finding in answer.findings) else "warning"
-
-
 def console_lines(section: Section) -> Iterator[str]:
-    """Yield the lines of an answer. Each begins with our own text, so a CI server takes none for a command."""
-    yield f"{section.title} {section.word.capitalize()}. {_outcome(section)}"
-    for finding in _shown(section):
-        heading, *rest = _described(section, finding)
-        yield f"  - {heading}"
+    """Yield the whole of an answer. Each line begins with our own text, so a CI server takes none for a command."""
+    yield f"{section.title}: {section.word}. {_outcome(section)}"
+    for finding in worst_first(section):
+        first, *rest = _described(section, finding)
+        yield f"  - {first}"
         yield from (f"    | {line}" for line in rest)
-    yield from (f"  {line}" for line in _omitted(section))
-    yield from (f"  {' '.join(line.split())}" for line in section.answer.tolerated)
+    yield from (f"  - {' '.join(line.split())}" for line in (*section.answer.weak, *section.answer.tolerated))
 
 
 def markdown(decision: Decision) -> str:
     """Return the summary for a pull request."""
-    lines = [f"## Splitbrain: {escaped(decision.headline)}", ""]
-    for section in decision.deciding:
-        lines += [
-            f"**{escaped(section.title)} {section.word.capitalize()}.** {escaped(_reason(section))}",
-            "",
+    lines = [f"## {MARKS[decision.word]} {escaped(decision.headline)}", ""]
+    points = summary.points(decision)
+    for point in points:
+        lines += _paragraphs(decision, point)
+    if not points:
+        lines += [escaped(summary.reason(decision)), ""]
+    if rows := summary.rows(decision):
+        cells = [
+            (summary.label(decision, one), f"{MARKS[one.word]} {one.word}", summary.statement(one))
+            for one in rows
         ]
-    lines += [escaped(decision.versions), ""]
-    if not decision.sections:
-        return "\n".join(lines)
-    rows = [(one.protocol or "all", one.question, _marked(one), _outcome(one)) for one in decision.sections]
-    lines += markdown_table(("System", "Question", "Answer", "Checked"), rows)
-    for section in sorted(decision.sections, key=lambda one: one.answer.verdict != "invalid"):
-        if not (section.answer.findings or section.answer.tolerated):
-            continue
-        lines += [f"### {escaped(section.title)}", ""]
-        for finding in _shown(section):
-            lines.append(
-                f"- **{escaped(_heading(finding))}**" if finding.stops else f"- {escaped(_heading(finding))}"
-            )
-            lines += [f"  - {escaped(detail)}" for detail in finding.details]
-            lines += [f"  - {what}: {_code(text)}" for what, text in _actions(section, finding)]
-        lines += [f"- {escaped(line)}" for line in section.answer.tolerated]
-        lines += ["", *(f"{line}\n" for line in _omitted(section))]
-    return "\n".join([*lines, f"Repeat the gate: {_code(decision.command)}", ""])
+        lines += markdown_table(("Splitbrain checked", "Result", "Evidence"), cells)
+    lines += [f"{escaped(line)}\n" for line in summary.tolerated(decision)]
+    return "\n".join([*lines, f"{escaped(decision.versions)} Repeat the gate: {_code(decision.command)}", ""])
 
 
-def _marked(section: Section) -> str:
-    """Return the answer after a sign, because "no" is good for one question and bad for the others."""
-    return f"{WARNING_MARK if _has_warning(section) else MARKS[section.answer.verdict]} {section.word}"
+def _paragraphs(decision: Decision, point: Point) -> Iterator[str]:
+    """Yield a point as Markdown. A failure comes with its lines of code, and with what to do."""
+    text, finding = escaped(summary.named(decision, point)), point.finding
+    yield f"**{text}**\n" if decision.deciding else f"{text}\n"
+    if finding is None or not (finding.run or decision.deciding):
+        return
+    if finding.source:
+        yield "".join(f"    {printable(line)}\n" for line in finding.source.splitlines())
+    yield from (f"- {escaped(detail)}" for detail in finding.details if detail != finding.symptom)
+    yield from (f"- {what}: {_code(line)}" for what, line in actions(point.section, finding))
+    yield ""
 
 
 def _code(text: str) -> str:
@@ -164,7 +117,12 @@ def _code(text: str) -> str:
 
 def github_annotations(decision: Decision) -> Iterator[str]:
     """Yield the commands by which GitHub Actions shows findings at their lines. It shows only the first few."""
-    found = [(section, one) for section in decision.sections for one in section.answer.findings]
+    found = [
+        (section, one)
+        for section in decision.sections
+        for one in section.answer.findings
+        if one.level != "note"
+    ]
     room = ANNOTATIONS_MAX
     for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
         level = "error" if finding.stops else "notice" if finding.accepted else "warning"
@@ -201,7 +159,7 @@ def junit(decision: Decision) -> str:
         SubElement(suite, "testcase", classname="gate", name="no protocol is affected", time="0")
     if is_too_weak:
         case = SubElement(suite, "testcase", classname="gate", name="the pass is not weak", time="0")
-        SubElement(case, "failure", type="unknown", message=decision.headline)
+        SubElement(case, "failure", type="unknown", message="; ".join(decision.weaknesses))
     for section in decision.sections:
         group = f"gate.{section.protocol}" if section.protocol else "gate"
         case = SubElement(
@@ -232,9 +190,6 @@ def html(decision: Decision, directory: Path) -> str:
         decision=decision,
         link=link,
         outcome=_outcome,
-        reason=_reason,
-        tone=_tone,
-        findings=_worst_first,
-        heading=_heading,
-        actions=_actions,
+        summary=summary,
+        tones=TONES,
     )

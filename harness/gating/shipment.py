@@ -21,6 +21,7 @@ from harness.gating.real.builds import Build, Order, files_below, locked
 from harness.gating.real.changed_files import ChangedFiles
 from harness.live.third_party.versions import Version
 from harness.planning import versions
+from splitbrain_io.console import detail
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
 
@@ -83,7 +84,7 @@ class Remote:
             [str(one) for one in imports if one.is_relative_to(root) and not versions.is_installed(one)],
             _installation(),
         )
-        self.note("sending both versions to the Dask workers" + (", which build them" if builds else ""))
+        detail("sending both versions to the Dask workers" + (", which build them" if builds else ""))
         with Copies(self.cluster, partial(_unpack, shipment), self.note) as copies:
             yield copies
 

@@ -12,13 +12,23 @@ from harness.gating.edits import Edit
 def without_base() -> Answer:
     """Return the answer to a comparison of a protocol that the base lacks."""
     summary = "The base has no such protocol to compare it with."
-    return Answer(summary=summary, skipped=True, weak=["the base lacks the protocol"])
+    return Answer(
+        summary=summary,
+        skipped=True,
+        weak=[
+            "the base lacks the protocol, so nothing was compared; if it has moved, merge the move separately"
+        ],
+    )
 
 
 def base_fails() -> Answer:
     """Return the answer to a comparison with a base that fails without faults."""
     summary = "The base fails without faults, so the change was not compared with it."
-    return Answer(summary=summary, skipped=True, weak=["the base fails without faults"])
+    return Answer(
+        summary=summary,
+        skipped=True,
+        weak=["the base fails without faults; unless this change repairs it, check flags such as --nodes"],
+    )
 
 
 def not_simulated() -> Answer:
@@ -28,7 +38,14 @@ def not_simulated() -> Answer:
 
 def after_failure() -> Answer:
     """Return the answer to a question that could no longer change the decision."""
-    return Answer(summary="The change has already failed, so the gate did not finish this.", skipped=True)
+    return Answer(summary="The change had already failed.", skipped=True)
+
+
+def add_early_end(answer: Answer) -> None:
+    """Say that a hunt has had only its first turn."""
+    text = " The hunt ended early, because the change failed for another reason."
+    answer.summary += text
+    answer.brief += text
 
 
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
@@ -38,14 +55,15 @@ def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
         places = [Place(edit.file, *span) for span in edit.statements[:1] or [(1, 1)]]
         answer.findings.append(Finding(text=text, level="warning", places=places))
     if edits:
-        answer.weak.append("changed code that only real nodes run was not tested")
+        answer.weak.append("changed code that only real nodes run was not tested; review it by hand")
 
 
 def add_data_files(answer: Answer, files: Sequence[str]) -> None:
     """Add a warning for each changed file of which the base may have used the new content."""
     for file in files:
         text = (
-            "Both versions use the installed libraries, and any data that they do not find from `__file__`."
+            "Both versions use the installed libraries, and any data that they do not find from `__file__`. "
+            "Review this edit by hand."
         )
         answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
 
@@ -58,4 +76,4 @@ def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
         )
         answer.findings.append(Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]))
     if files:
-        answer.weak.append("both versions share generated code that has changed")
+        answer.weak.append("both versions share generated code that has changed; review its source by hand")

@@ -38,7 +38,7 @@ def answer(
             which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
             findings.append(
                 Finding(
-                    text=f"No {run} executed the changed {which} in {edit.function}.",
+                    text=f"No {run} executed the changed {which} in {edit.function}; review that code by hand.",
                     level="failure" if required else "warning",
                     places=[Place(edit.file, first, last) for first, last in _joined(missed)],
                 )
@@ -48,7 +48,7 @@ def answer(
         return Answer(summary="The change has only statements outside functions, which run on import.")
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
-    return Answer(summary=summary, findings=findings)
+    return Answer(summary=summary, brief=summary, findings=findings)
 
 
 def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
@@ -58,10 +58,9 @@ def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None
     for edit in risky:
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
         if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
-            text = f"Check {edit.function} by hand: {few} reached a difference from the base."
+            text = f"Check {edit.function} by hand: {few} behaved differently from the base."
             places = [Place(edit.file, *span) for span in _joined(edit.statements)]
             answer.findings.append(Finding(text=text, level="warning", places=places))
-            answer.skipped = False
 
 
 def _joined(spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -26,7 +26,7 @@ from harness.sim.tap import Reached, Tap
 from harness.storage import run_reader
 from harness.storage.messages_file import MESSAGES_FILE, Activity, read_messages, write_messages
 from harness.storage.run_reader import Run
-from harness.storage.steps_file import STEPS_FILE, read_steps, write_steps
+from harness.storage.steps_file import STEPS_FILE, Blame, read_steps, write_steps
 
 DETAILED_BEFORE, DETAILED_AFTER = 2_000, 300
 """changes of state are recorded for so many activities before and after the violation, or the end of the run"""
@@ -81,17 +81,31 @@ def record_steps(folder: Path) -> bool:
     """
     if not steps_max() or recorded_verdict(folder) != "invalid" or read_steps(folder) is not None:
         return False
+    _record_for_report(folder, None)
+    return (folder / STEPS_FILE).is_file()
+
+
+def record_blame(folder: Path, blame: Blame) -> bool:
+    """Store the steps of a run that this process has made, around a blamed one. Return whether they have it."""
+    _record_for_report(folder, blame)
+    steps = read_steps(folder)
+    return steps is not None and steps.blame is not None
+
+
+def _record_for_report(folder: Path, blame: Blame | None) -> None:
     # A run that does not repeat still gets its report.
     with suppress(UsageError, HarnessError):
         spec, made_by = load_spec(folder)
         if spec.simulated:
             run = run_reader.read(folder.absolute())
             with in_original_directory(made_by):
-                _record(run, None, is_whole=run.summary.get("world", {}).get("steps", 0) <= WHOLE_MAX)
-    return (folder / STEPS_FILE).is_file()
+                is_whole = run.summary.get("world", {}).get("steps", 0) <= WHOLE_MAX
+                _record(run, None, is_whole=is_whole, blame=blame)
 
 
-def _record(run: Run, ends: Callable[[], bool] | None, *, is_whole: bool) -> list[Activity]:
+def _record(
+    run: Run, ends: Callable[[], bool] | None, *, is_whole: bool, blame: Blame | None = None
+) -> list[Activity]:
     """Replay a run once to choose steps, and again to look into them. Only a whole record of messages is stored."""
     folder, case = run.folder, of_run(run)
     found = findings(case, [])
@@ -104,7 +118,7 @@ def _record(run: Run, ends: Callable[[], bool] | None, *, is_whole: bool) -> lis
     detailed = _detailed(first.activities, focus_ns(case, found))
     first.finish()
     limit = steps_max() * NODES // max(NODES, len(case.nodes)) if run.verdict == "invalid" else 0
-    chosen = steps_to_failure(first.activities, found, limit) if limit else None
+    chosen = steps_to_failure(first.activities, found, limit, blame) if limit else None
     steps = chosen.steps if chosen else []
     options = {"detailed": detailed} if is_whole else {"periods": ()}
     second = _whole(folder, StateTap(steps, ends=ends, **options))

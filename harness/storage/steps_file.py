@@ -90,6 +90,17 @@ class Step(msgspec.Struct, omit_defaults=True, kw_only=True):
     changed: Patch = {}
 
 
+class Blame(msgspec.Struct):
+    """The step at which a gate has found a change to do its harm."""
+
+    node: str
+    number: int
+    cause: str
+    details: list[str]
+    source: str
+    """the numbered lines of the harmful edit"""
+
+
 class Steps(msgspec.Struct, kw_only=True):
     format: Literal[1] = 1
     steps: list[Step]
@@ -100,6 +111,7 @@ class Steps(msgspec.Struct, kw_only=True):
     has_states: bool = False
     is_partial: bool = False
     """whether only the periods around the evidence were recorded, so that more is omitted than the steps say"""
+    blame: Blame | None = None
 
 
 def encoded(steps: Steps) -> bytes:

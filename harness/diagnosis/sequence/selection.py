@@ -11,11 +11,11 @@ from harness.diagnosis import message_flow, prose
 from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import without_scripts
 from harness.diagnosis.findings import Findings
-from harness.diagnosis.sequence.anchors import anchors, is_about_period
+from harness.diagnosis.sequence.anchors import Anchor, anchors, is_about_period
 from harness.diagnosis.sequence.arrows import Arrows
 from harness.diagnosis.sequence.graph import Graph, Vertex, causal_past, reachable
 from harness.storage.messages_file import DELIVERED, MESSAGE, REQUEST, TIMER, TRACE, WRITE, Activity
-from harness.storage.steps_file import Step, Steps
+from harness.storage.steps_file import Blame, Step, Steps
 
 STEPS_MAX = 400
 CHAIN_MAX = 10
@@ -29,12 +29,17 @@ REMOTENESS = 6
 TEXT_MAX = 400
 
 
-def steps_to_failure(activities: Sequence[Activity], found: Findings, limit: int = STEPS_MAX) -> Steps | None:
+def steps_to_failure(
+    activities: Sequence[Activity], found: Findings, limit: int = STEPS_MAX, blame: Blame | None = None
+) -> Steps | None:
     """Return at most ``limit`` steps, without states; None if the activities have none of the evidence."""
     graph = Graph(activities)
     marked = anchors(graph, found) if graph.steps and found.incidents else []
     if not marked:
         return None
+    blamed = graph.find(blame.number, blame.node) if blame else None
+    if blame and blamed:
+        marked.append(Anchor(blamed, blame.cause, is_violation=True))
     ends = [anchor.step for anchor in marked]
     candidates = graph.steps[: max(step.position for step in ends) + 1]
     is_outage = is_about_period(found.incidents[0])
@@ -68,6 +73,7 @@ def steps_to_failure(activities: Sequence[Activity], found: Findings, limit: int
         conflicts=arrows.conflicts,
         is_outage=is_outage,
         is_simulated=graph.is_simulated,
+        blame=blame if blamed else None,
     )
 
 

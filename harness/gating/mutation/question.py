@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Literal
 
 from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
@@ -20,6 +21,8 @@ SHARE = 0.2
 START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 """the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""
 DETAILS_MAX = 3
+SURVIVED = 2
+"""the rank of a mutant that acted differently without a failure"""
 RARE_SHARE = 0.03
 """a change that differs from the base in a smaller share of the runs needs a reviewer"""
 
@@ -79,24 +82,23 @@ class Mutations:
             self.outcomes[target] = max(outcome, self.outcomes.get(target, outcome))
         return hunts.unmutated_failures
 
-    def add_to(self, answer: Answer, *, may_pass: bool) -> None:
+    def add_to(self, answer: Answer) -> None:
         """Complete an answer that lists the statements that never ran."""
-        if not (self.outcomes and may_pass):
+        if not self.outcomes:
             why = (
-                "The change has nothing that the gate can mutate."
-                if not self._has_mutants
-                else "Only a pass is measured by mutation."
+                "No mutant was tried."
+                if self._has_mutants
+                else "The change has nothing that the gate can mutate."
             )
             answer.summary = f"{why} {answer.summary}"
-            answer.skipped = not answer.findings
             return
         states = [outcome.state for outcome in self.outcomes.values()]
         answer.summary = f"{tally(self.outcomes.values())} {answer.summary}"
         answer.findings = [*self._findings(), *answer.findings]
-        answer.is_partial = set(states) != {State.NOTICED}
-        answer.skipped = set(states) == {State.NOT_TRIED} and not answer.findings
         if 2 * states.count(State.NOT_TRIED) > len(states):
-            answer.weak.append("most mutants of the change were not tried")
+            answer.weak.append(
+                "there was no time to try whether mistakes in the changed lines would show; allow more --minutes"
+            )
         answer.table = [["Line", "Mutant", "Result"]]
         for target in sorted(self.outcomes, key=lambda one: (one.place.file, one.place.first)):
             where = f"{Path(target.place.file).name}:{target.place.first}"
@@ -111,17 +113,23 @@ class Mutations:
         # Each function gets its first warning before any gets a second.
         firsts = {targets[0].mutant.function: place for place, targets in reversed(by_line.items())}
         lines = sorted(by_line.items(), key=lambda line: line[0] not in firsts.values())
-        return [
+        findings = [
             Finding(
                 text=f"Check {targets[0].mutant.function} by hand: {concerns[targets[0]][1]}.",
-                level="warning",
+                level=self._level([concerns[one][0] for one in targets]),
                 details=[
                     f"Mutant: {_described(one)}; {self.outcomes[one].text}." for one in targets[:DETAILS_MAX]
                 ],
                 places=[place],
             )
-            for place, targets in lines[:ANNOTATIONS_MAX]
+            for place, targets in lines
         ]
+        return sorted(findings, key=lambda one: not one.warns)[:ANNOTATIONS_MAX]
+
+    def _level(self, ranks: Sequence[int]) -> Literal["warning", "note"]:
+        """A mutant that differs and passes is often harmless. It warns only if few runs reached the change."""
+        is_reached = self._runs > 0 and self.rare_differences is None
+        return "note" if is_reached and set(ranks) == {SURVIVED} else "warning"
 
     def _concern(self, target: Target) -> tuple[int, str] | None:
         """Return the rank of a mutant's warning and its reason; None if it needs none."""
@@ -141,7 +149,9 @@ class Mutations:
             return 0, f"no run told {code} from the base's {quoted(mutant.replacement)}"
         if outcome.state == State.UNTRIGGERED and mutant.kind == "condition":
             return 1, f"{code} was never {mutant.trigger.when}, so no run tested that case"
-        return (2, "a mistake here changed what the nodes did, but no check failed") if differed else None
+        return (
+            (SURVIVED, "a mistake here changed what the nodes did, but no check failed") if differed else None
+        )
 
 
 def _of_removed(code: str, state: State, *, is_deleted: bool) -> tuple[int, str] | None:
@@ -151,7 +161,7 @@ def _of_removed(code: str, state: State, *, is_deleted: bool) -> tuple[int, str]
     if state == State.NOT_TRIED:
         return 3, f"the change removes {code}, and the gate has not tried whether that is needed"
     rank = 3 if state == State.NO_DIFFERENCE else 0
-    return rank, f"the change removes {code}, and the gate could not have noticed if that is needed"
+    return rank, f"the change removes {code}, and no run showed whether that is needed"
 
 
 def _described(target: Target) -> str:

@@ -19,6 +19,7 @@ from harness.gating.mutation.operators import Kind, Mutant, mutants_of
 from harness.planning import versions
 from harness.planning.checks import FIELDS, Checks
 from harness.planning.reach import Definition, Reach
+from harness.planning.renames import adopt_names
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import as_declared, with_groups
 from splitbrain_loader.names import ROOT
@@ -70,6 +71,7 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
     )
     mutable = [edit for edit in changed if edit.function]
     written = {text for file in files for text in _written(file, change.edits([file]))}
+    written |= _former_spellings(change, [*files], written)
     found: list[Target] = []
     for file in files:
         own = {edit.function: edit for edit in mutable if Path(edit.file) == file}
@@ -158,6 +160,21 @@ def _written(file: Path, changed: Sequence[Edit]) -> Iterator[str]:
     for node in ast.walk(ast.parse(file.read_bytes())):
         if isinstance(node, ast.expr | ast.stmt) and _is_within(node.lineno, spans):
             yield ast.unparse(node)
+
+
+def _former_spellings(change: Change, files: Sequence[Path], written: set[str]) -> set[str]:
+    """Return the base's code that the change has ``written`` again, only with other names."""
+    old = [ast.parse(change.before(file)) for file in files]
+    nodes: list[ast.AST] = []
+    for file, module in zip(files, old, strict=True):
+        gone = [
+            span for edit in edits(str(file), file.read_bytes(), change.before(file)) for span in edit.changed
+        ]
+        located = (node for node in ast.walk(module) if isinstance(node, ast.expr | ast.stmt))
+        nodes += (node for node in located if _is_within(node.lineno, gone))
+    spellings = {node: ast.unparse(node) for node in nodes}
+    adopt_names(old, [ast.parse(file.read_bytes()) for file in files])
+    return {text for node, text in spellings.items() if ast.unparse(node) in written}
 
 
 def _removed(

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from harness.diagnosis.identity import Identity
 from harness.gating.acceptance import OF_THE_BASE
-from harness.gating.answers import Answer, Finding, headline
+from harness.gating.answers import Answer, Finding, headline, symptom
 from harness.gating.attribution import (
     ALONE,
     BASE,
@@ -109,9 +109,11 @@ class Attribution(Experiment):
         if any(self.origin(case) == "old" or self.is_accepted(case) for case in cases):
             answer.weak.append(OLD_FAILURES)
         if any(self.origin(case) == "starved" for case in cases):
-            answer.weak.append("a run that lacked CPU time failed")
+            answer.weak.append("a run that lacked CPU time failed; run the gate on a less busy machine")
         if still_open := list(dict.fromkeys(case.failure.sign for case in cases if self.is_open(case))):
-            answer.undecided = f"{listing(still_open)} could not be attributed to either version"
+            answer.undecided = (
+                f"a run failed with {listing(still_open)}, which could not be attributed to either version"
+            )
 
     def _finding(self, case: Case) -> Finding:
         origin = self.origin(case)
@@ -139,4 +141,11 @@ def finding_of(case: Case, text: str, key: str = "") -> Finding:
     run = case.run
     details = headline(run.directory) or [run.why]
     evidence = [case.evidence] if case.total.rounds else []
-    return Finding(text=text, key=key, details=[*details, *evidence], run=str(run.directory))
+    return Finding(
+        text=text,
+        key=key,
+        symptom=symptom(run.directory),
+        proof="".join(evidence),
+        details=[*details, *evidence],
+        run=str(run.directory),
+    )

@@ -26,6 +26,7 @@ from harness.live.containers import engine
 from harness.live.containers.base import image_id
 from harness.live.third_party.versions import BUILD_FILE
 from harness.planning.versions import cache_directory
+from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
@@ -164,7 +165,7 @@ class Builder:
         if problem:
             lines = log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:] or ["no output"]
             for line in lines[:-1]:
-                self.note(f"  | {line}")
+                say(f"  | {line}")
             raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {lines[-1]}"))
 
 

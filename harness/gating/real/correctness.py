@@ -16,6 +16,7 @@ from harness.campaigns.html_report import campaign_report
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
+from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.correctness import QuietProgress, tolerated_by
 from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
@@ -100,7 +101,7 @@ class RealHunt:
             for run in self._bench.runs.execute(specs, PAIR, 1):
                 self._add(run)
                 if run.unknown and not self._bench.has_failed:
-                    self._weak.append(f"the run {run.directory.name} had no verdict")
+                    self._weak.append(f"the run {run.directory.name} had no verdict; run the gate again")
         if self._bench.has_failed or not self._bench.runs.has_time():
             self._runner.finish()
             return
@@ -185,10 +186,12 @@ class RealHunt:
         else:
             summary = "The hunt made no run."
         answer = Answer(
-            summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
+            summary=summary,
+            brief=f"No new failure in {count(len(self.runs) - verdicts['unknown'], 'run')} on real clusters.",
+            report=str(campaign_report(self._runner.folder)) if state.runs else "",
         )
         if self._bench.is_rejected:
-            answer.summary += " It ended early, because the change failed for another reason."
+            skipped.add_early_end(answer)
             answer.undecided = next(self._doubts(), "")
         elif not self._bench.has_failed:
             answer.undecided = next(self._doubts(), "")

@@ -130,6 +130,7 @@ class Deployments:
         workloads = listing(list(dict.fromkeys(run.spec.workload for run in self._runs.values())))
         summary = f"Ran {listing(list(dict.fromkeys(checked))) or 'no upgrade'}. Workloads: {workloads}."
         answer = Answer(summary=summary, findings=list(self._breaks.values()))
+        answer.brief = f"No incompatibility in {len(checked)} upgrades and rollbacks; workloads: {workloads}."
         if CANARY in self._runs and not {NEW_LAGS, OLD_LAGS} <= self._runs.keys():
             answer.summary += (
                 " Catching up between versions after a partition was not tested in both directions."

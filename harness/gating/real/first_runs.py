@@ -20,6 +20,7 @@ from harness.live.third_party.versions import Version
 from harness.planning.run_options import COUNT_SYNCS, TRACE_FILES
 from harness.planning.spec import RunSpec
 from nemeses.types.upgrade import OLD
+from splitbrain_io.console import say
 from splitbrain_loader import package_of
 
 FURTHER_PAIRS = 2
@@ -49,7 +50,7 @@ class FirstRuns:
         if not self._works(base):
             bench.base_failure = base
             bench.attribution.has_base = False
-            self.note(one_line(f"the base fails without faults, so the change is hunted alone: {base.why}"))
+            say(one_line(f"the base fails without faults, so the change is hunted alone: {base.why}"))
             bench.examine(change)
         else:
             bench.compare(base, change)

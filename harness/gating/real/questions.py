@@ -17,7 +17,7 @@ from harness.campaigns.side_by_side import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating import acceptance, skipped
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
 from harness.gating.real import costs, tested
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
@@ -30,10 +30,11 @@ from harness.gating.shipment import Remote
 from harness.hunting import load
 from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.space import SearchSpace
+from harness.hunting.space import SearchSpace, never_generated
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from harness.storage.provenance import own_files
+from splitbrain_io.console import say
 
 COSTS_SHARE, COSTS_BESIDE_SHARE = 0.2, 0.4
 """the most of the budget for costs that do not look worse; the second if the hunt has most clusters meanwhile"""
@@ -108,6 +109,7 @@ class RealQuestions:
                     slower = skipped.after_failure() if is_broken else self._costs(bench, tolerances)
                     hunt.may_saturate = True
                 if is_broken or self._stops(slower):
+                    say(f"Found {'a failed upgrade' if is_broken else 'a slowdown'}.")
                     hunt.await_first_turn()
                     bench.is_rejected = True
                     bench.stop_if_failed()
@@ -162,7 +164,9 @@ class RealQuestions:
             return skipped.base_fails()
         if space.system.is_application and not space.base.drivers:
             summary = "Without drivers there are no operations to measure; add some with --checks."
-            return Answer(summary=summary, skipped=True, weak=["no requests were sent"])
+            return Answer(
+                summary=summary, skipped=True, weak=["no requests were sent; add drivers with --checks"]
+            )
         seconds = COSTS_SHARE * self.subject.seconds
         if bench.runs.machine.limit >= 2 * PAIR:
             left_s = self._until - time.monotonic()
@@ -176,7 +180,14 @@ class RealQuestions:
         runs = [*hunt.runs, *bench.runs.ended]
         of_change = [run for run in runs if run.spec.upgrade_from is None]
         tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
-        return tested.answer(self.subject, tried, runs, self.directory, required=required)
+        return tested.answer(
+            self.subject,
+            tried,
+            runs,
+            self.directory,
+            required=required,
+            inapplicable=never_generated(hunt.scheduler.space),
+        )
 
     def _bench(self, pool: Workers) -> Bench:
         subject = self.subject
@@ -205,7 +216,9 @@ class RealQuestions:
             return attempt(replace(spec, version=self.subject.base), self._until)
         except UsageError as e:
             self._indented(one_line(f"trying the change, because this failed on the base: {e}"))
-        self._weak.append("the workloads were found on the change, so one that it breaks may be left out")
+        self._weak.append(
+            "the workloads were found on the change, so one that it breaks may be left out; use --workload"
+        )
         return attempt(spec, self._until)
 
     def _prepared(self) -> Prepared:
@@ -224,7 +237,7 @@ class RealQuestions:
     @contextmanager
     def _asking(self, question: str, seconds: float) -> Iterator[Inquiry]:
         subject, began = self.subject, time.monotonic()
-        self.note(f"{subject.spec.name}: {question} ({max(0, self._until - began):.0f} s of the budget left)")
+        self.note(f"{subject.spec.name}: {STATEMENTS[question]}? ({max(0, self._until - began):.0f} s left)")
         until = began + max(1.0, seconds)
         yield Inquiry(subject.spec, subject.base or "", self.seed, 1, self.directory, until, self._indented)
         self._seconds[question] = time.monotonic() - began

@@ -32,8 +32,10 @@ async function unpackSteps(payload) {
   const names = new Set([...steps.map((step) => step.node), ...messages.map(sourceOf), ...messages.map(targetOf)]);
   // Clients come first, and services such as lin-kv last.
   const rank = (name) => (name === CLIENTS ? 0 : /\d$/.test(name) ? 1 : 2);
+  const blamed = steps.find((step) => step.node === data.blame?.node && step.number === data.blame.number);
   return {
     ...data,
+    blamed,
     steps,
     replay: payload.dataset.replay,
     byId: new Map(steps.map((step) => [step.id, step])),
@@ -43,7 +45,7 @@ async function unpackSteps(payload) {
     wanted: "",
     unfolded: new Set(),
     openGroups: new Set(),
-    opening: steps.find((step) => step.is_violation) ?? steps.findLast((step) => step.marks.length) ?? steps.at(-1),
+    opening: blamed ?? steps.find((step) => step.is_violation) ?? steps.findLast((step) => step.marks.length) ?? steps.at(-1),
   };
 }
 

@@ -40,12 +40,15 @@ function debuggerHelp(step) {
   return [element("code", "line command", `${S.replay} `, element("span", "", `--break ${step.id}`))];
 }
 
+const harmfulEdit = (step) => (step === S.blamed ? [element("pre", "harmful", S.blame.source), ...S.blame.details.map((text) => element("p", "", text))] : []);
+
 function drawStepPanel() {
   const step = S.selected;
   const more = step.calls_omitted ? [element("p", "note", `${counted(step.calls_omitted, "further call")} not listed`)] : [];
   $("step").replaceChildren(
     element("h3", "", `Step ${step.number} on ${step.node} `, link({ at: inSeconds(step.time_ns), node: step.node }, moment(step.time_ns, 6))),
     ...step.marks.map((mark) => element("p", step.is_violation ? "cited wrong" : "cited", mark)),
+    ...panelPart("The harmful edit", harmfulEdit(step)),
     ...panelPart("Received", step.received.map((message) => messageCard(message, true))),
     ...panelPart("Read from disk", codeLines(step.recovered)),
     ...panelPart("Events", unmarkedEvents(step).map((text) => element("p", "", text))),

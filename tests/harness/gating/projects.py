@@ -21,6 +21,8 @@ from splitbrain_loader.names import ROOT
 
 CORRECT = PROTOCOL.replace("sync=False", "sync=True")
 REFACTORED = CORRECT.replace("self.writes += 1", "self.writes = self.writes + 1")
+REWRITTEN = CORRECT.replace("in recovered:", "in list(recovered):")
+"""behaves the same, but is no refactoring that the gate recognizes"""
 
 
 def git(directory, *arguments):

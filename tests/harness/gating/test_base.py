@@ -24,7 +24,14 @@ from harness.storage.store import Store
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
 from tests.harness.gating import projects
-from tests.harness.gating.projects import CORRECT, REFACTORED, copy_requirements, end_hunts_after, git
+from tests.harness.gating.projects import (
+    CORRECT,
+    REFACTORED,
+    REWRITTEN,
+    copy_requirements,
+    end_hunts_after,
+    git,
+)
 from tests.harness.planning.user_files import with_checks
 from tests.text import mentions
 
@@ -102,7 +109,7 @@ def test_the_base_is_found_elsewhere(project, call, monkeypatch, how):
         return Answer(summary=described(msgspec.structs.replace(inquiry.spec, version=inquiry.base)).name)
 
     monkeypatch.setattr(deployment, "answer", name_of_base)
-    assert "Yes. primary" in call("gate", "--base=main", "--system=inner/replica.py").out
+    assert "passed. primary" in call("gate", "--base=main", "--verbose", "--system=inner/replica.py").out
 
 
 def test_an_export_downloads_only_the_large_files_that_the_working_tree_has(project):
@@ -184,15 +191,15 @@ def test_an_invariant_that_cannot_read_the_new_state_makes_the_pass_weak(project
     listed = GUARDED.replace("Sessions(), 0", "Sessions(), [0]").replace(".writes", ".writes[0]")
     project.edit(listed.replace("self.writes[0] = ", "self.writes = "))
     assert project.gate("--minutes=30").code == 0
-    assert mentions(decision(project).headline, "weak", "fit")
+    assert mentions(project.result("summary.md"), "weak", "fit")
 
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
 @pytest.mark.parametrize(
     ("source", "share", "words"),
-    [(GUARDED, 0.9, []), (GUARDED, 0.25, ["25%"]), (REFACTORED, 0.9, ["difference"])],
-    ids=["strong", "starved", "same"],
+    [(GUARDED, 0.9, []), (GUARDED, 0.25, ["25%"]), (REWRITTEN, 0.9, ["differently"]), (REFACTORED, 0.9, [])],
+    ids=["strong", "starved", "same", "refactored"],
 )
 def test_the_headline_says_why_a_pass_is_weak(project, monkeypatch, source, share, words):
     end_hunts_after(monkeypatch, 100)
@@ -204,7 +211,7 @@ def test_the_headline_says_why_a_pass_is_weak(project, monkeypatch, source, shar
     )
     assert project.gate("--minutes=30").code == 0
     assert len(decision(project).weaknesses) == len(words)
-    assert mentions(project.result("summary.md").splitlines()[0], *words)
+    assert mentions(project.result("summary.md").partition("|")[0], *words)
 
 
 @pytest.mark.nightly
@@ -232,7 +239,7 @@ def test_a_decision_of_the_previous_release_opens():
     section = {"protocol": "raft", "question": SLOWER, "answer": {"summary": "Measured."}, "seconds": 1.0}
     stored = {"format": 1, "ref": "main", "base": "a", "head": "b", "is_dirty": False, "command": "gate"}
     found = msgspec.json.decode(json.dumps({**stored, "sections": [section]}), type=Decision)
-    assert (found.verdict, found.weaknesses, found.sections[0].word) == ("valid", [], "no")
+    assert (found.verdict, found.weaknesses, found.sections[0].word) == ("valid", [], "passed")
 
 
 @pytest.mark.nightly

@@ -95,7 +95,7 @@ def test_a_protocol_gets_the_local_verdict(project, cluster, source, code):
         there = project.gate("--minutes=3", "--jobs=2", flag)
     assert there.code == code, there
     assert "no such runs" not in there.out
-    assert code or mentions(there.out, "1 of 1 changed")
+    assert code or mentions(project.result("gate.json"), "1 of 1 changed")
     found = stopping(project)
     assert (project.gate("--minutes=2").code, stopping(project)) == (code, found)
 

@@ -26,9 +26,12 @@ from harness.hunting.scheduler import Bounds
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
+from harness.shrinking.inspection import STEPS_VARIABLE
+from harness.storage.steps_file import STEPS_FILE, read_steps
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
+from tests.golden import screen_lines
 from tests.harness.gating.projects import (
     CORRECT,
     REFACTORED,
@@ -50,6 +53,7 @@ pytestmark = pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
+    monkeypatch.setenv(STEPS_VARIABLE, "20")
     project.edit(PROTOCOL.replace("node_ids[0]", "next(iter(node_ids))"))
     before = git(project.root, "status", "--porcelain")
     called = project.gate("--minutes=30")
@@ -59,6 +63,14 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     assert failure["functions"] == ["Member.serve"]
     line = next(n for n, text in enumerate(PROTOCOL.splitlines(), 1) if "sync=False" in text)
     assert f"::error file=protocol.py,line={line}," in called.out
+    shown = re.sub(r"(?m)^::.*\n", "", called.out)
+    assert screen_lines(shown) <= 15
+    assert mentions(shown, "sync=False", failure["symptom"], "splitbrain replay")
+    [blame] = (
+        steps.blame for file in Path(failure["run"]).rglob(STEPS_FILE) if (steps := read_steps(file.parent))
+    )
+    assert "sync=False" in blame.source
+    assert f"step {blame.number} " in " ".join(failure["details"])
     head = git(project.root, "rev-parse", "--short=10", "HEAD")
     assert mentions((Path(failure["run"]) / "report.html").read_text(), head, "uncommitted changes")
     summary = json.loads(project.result("gate.json"))["sections"][0]["answer"]["summary"]
@@ -72,7 +84,7 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     assert {case.get("name") for case in unasked} >= {DEPLOYABLE, SLOWER}
     project.edit(REFACTORED)
     end_hunts_after(monkeypatch, sized(20, 70))
-    fixed = project.gate("--minutes=30")
+    fixed = project.gate("--minutes=30", "--verbose")
     assert fixed.code == 0, fixed
     assert "1 known failure" in fixed.out
     assert re.search(r"\d+ min left", fixed.out)
@@ -87,7 +99,7 @@ def test_a_failure_of_the_base_is_only_a_warning(project, monkeypatch):
     called = project.gate("--minutes=30")
     assert called.code == 0, called
     assert {finding["level"] for finding in project.findings()} == {"warning"}
-    assert mentions(called.out.splitlines()[-1], "weak", "base's own")
+    assert mentions(called.out.splitlines()[-2], "weak", "base's own")
 
 
 @pytest.mark.usefixtures("only_the_hunt")

@@ -6,6 +6,7 @@ import json
 import runpy
 import shutil
 import time
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -101,6 +102,13 @@ def test_a_removed_guard_is_mutated_in_the_base_and_shown_at_the_gap(tmp_path):
     assert found == {("msg_id < -5", tmp_path / "old", line_of(CORRECT, COUNT))}
 
 
+@pytest.mark.parametrize(("limit", "is_removed"), [("-5", False), ("-6", True)])
+def test_a_guard_that_is_only_renamed_is_not_removed(tmp_path, limit, is_removed):
+    before = CORRECT.replace(COUNT, GUARD.replace("msg_id <", "self.writes <") + COUNT)
+    targets = targets_of(tmp_path, before, before.replace(".writes", ".stored").replace("-5", limit))
+    assert any(one.base for one in targets) == is_removed
+
+
 def test_only_the_removed_part_of_a_condition_is_mutated_in_the_base(tmp_path):
     targets = targets_of(tmp_path, CORRECT.replace("is_read(body):", "is_read(body) or not body:"), CORRECT)
     assert [(one.mutant.original, one.mutant.trigger.when) for one in targets if one.base] == [
@@ -121,7 +129,7 @@ def test_a_moved_guard_is_mutated_at_its_new_place(tmp_path):
 def warnings_of(targets, state):
     mutations, answer = question.Mutations(), Answer(summary="")
     mutations.outcomes = dict.fromkeys(targets, Outcome(state, ""))
-    mutations.add_to(answer, may_pass=True)
+    mutations.add_to(answer)
     return answer.findings
 
 
@@ -220,7 +228,7 @@ def test_a_mutant_without_time_is_not_tried(tmp_path, left_s):
     assert outcome.state == State.NOT_TRIED
 
 
-def answered(tmp_path, outcome, *, change_differs=True):
+def answered(tmp_path, outcome, *, change_differs=True, differing=0):
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutations, answer = question.Mutations(), Answer(summary="")
@@ -228,7 +236,8 @@ def answered(tmp_path, outcome, *, change_differs=True):
         Target(one, Place(str(file), one.line, one.line)): outcome for one in mutants_of(file)
     }
     mutations.change_differs = change_differs
-    mutations.add_to(answer, may_pass=True)
+    mutations.count_differences(Mock(scheduler=Mock(differing=differing, runs=1000)))
+    mutations.add_to(answer)
     return answer
 
 
@@ -242,15 +251,28 @@ def test_survivors_only_warn_and_mark_few_lines(tmp_path):
     assert len(list(reports.github_annotations(decision))) == ANNOTATIONS_MAX
 
 
+@pytest.mark.parametrize(
+    ("state", "differing", "level"),
+    [(State.DIFFERED, 30, "note"), (State.DIFFERED, 29, "warning"), (State.UNTRIGGERED, 1000, "warning")],
+)
+def test_a_survivor_that_differed_is_a_note_if_many_runs_reached_the_change(
+    tmp_path, state, differing, level
+):
+    assert {one.level for one in answered(tmp_path, Outcome(state, ""), differing=differing).findings} == {
+        level
+    }
+
+
 def test_a_refactoring_gets_no_warning_for_a_mistake_that_the_base_would_have_shown(tmp_path):
     assert not answered(tmp_path, Outcome(State.DIFFERED, "", True), change_differs=False).findings
     assert answered(tmp_path, Outcome(State.DIFFERED, "", False), change_differs=False).findings
 
 
 @pytest.mark.parametrize("state", State)
-def test_the_answer_is_yes_only_if_every_mutant_was_noticed(tmp_path, state):
+def test_a_survivor_warns_only_if_it_gives_a_line_to_check(tmp_path, state):
     answer = answered(tmp_path, Outcome(state, ""))
-    assert (Section("", NOTICED, answer).word == "yes") == (state == State.NOTICED)
+    is_doubtful = state in (State.UNTRIGGERED, State.NOT_TRIED, State.DIFFERED)
+    assert Section("", NOTICED, answer).word == ("warning" if is_doubtful else "passed")
     assert bool(answer.weak) == (state == State.NOT_TRIED)
 
 
@@ -258,8 +280,9 @@ def test_a_gate_that_was_stored_before_mutants_still_opens(tmp_path):
     section = {"protocol": "", "question": "Was the change tested?", "answer": {"summary": "All ran."}}
     stored = {"format": 1, "ref": "a", "base": "b", "head": "c", "is_dirty": False, "command": ""}
     decision = msgspec.convert({**stored, "sections": [section]}, Decision)
-    assert decision.sections[0].word == "yes"
-    assert section["question"] in reports.write(decision, tmp_path).read_text()
+    assert decision.sections[0].word == "passed"
+    assert "All ran." in reports.write(decision, tmp_path).read_text()
+    assert section["question"] in reports.junit(decision)
 
 
 @pytest.fixture
@@ -279,7 +302,7 @@ def test_the_gate_points_at_guards_that_never_rejected_anything(gated):
     gated.edit(source)
     called = gated.gate("--minutes=30", "--require-tested")
     assert called.code == 0, called
-    assert "noticed 3 of 5" in gated.result("summary.md")
+    assert "noticed 3 of 5" in gated.result("report.html")
     removed, added = gated.findings()
     assert mentions(removed["text"], "removes", "msg_id < -5")
     assert removed["places"][0]["first"] == line_of(source, COUNT)
@@ -295,8 +318,8 @@ def test_a_run_that_shows_a_removed_wait_to_be_needed_stops_the_change(gated, mo
     monkeypatch.setattr(correctness, "RUNS_MIN", 1)
     gated.edit(CORRECT.replace("sync=True", "sync=False"))
     for seed in range(2, 20):
-        called = gated.gate("--minutes=30", f"--seed={seed}")
-        if f"primary: {NOTICED}" in called.out:
+        called = gated.gate("--minutes=30", f"--seed={seed}", "--verbose")
+        if "primary: Exercised?" in called.out:
             break
         shutil.rmtree(gated.root / "store")  # with its known failure
     else:

@@ -1,6 +1,7 @@
 """The gate's decisions about real systems, on scripted runs."""
 
 import math
+from contextlib import nullcontext
 from itertools import chain, cycle, repeat
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,7 +13,7 @@ from harness.campaigns.shared_machine import SharedMachine
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
 from harness.gating import acceptance, reports
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import BASE, CHANGE
 from harness.gating.change import Change
 from harness.gating.decision import CORRECT, Section
@@ -398,3 +399,25 @@ def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
     bench.is_rejected = questions._stops(compared("cpu", [1.5]))
     assert costs.answer(inquiry(0), bench, {}).skipped == ends
     assert bool(bench.runs.ended) != ends
+
+
+@pytest.mark.parametrize(("clusters", "order"), [(2, ["hunt", "costs", "hunt"]), (8, ["costs", "hunt"])])
+def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypatch, clusters, order):
+    def first_turn():
+        assert not bench.has_failed
+        assert bench.runs.machine.admit(clusters - 1, clusters), "the hunt has all clusters"
+        seen.append("hunt")
+
+    def slower(*_):
+        seen.append("costs")
+        return Answer(summary="", findings=[Finding(text="slower")])
+
+    seen, bench = [], bench_of(failing())
+    bench.runs.machine.limit, bench.runs.stopping_on_error = clusters, nullcontext
+    questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), [], str)
+    monkeypatch.setattr(questions, "_deploy", lambda *_: None)
+    monkeypatch.setattr(questions, "_costs", slower)
+    hunt = SimpleNamespace(run=lambda _: None, await_first_turn=first_turn)
+    questions._beside(hunt, bench, Deployments(bench), {})
+    assert seen == order
+    assert bench.runs.machine.is_closed

@@ -93,7 +93,7 @@ def test_only_documentation_ci_files_and_ignored_paths_need_no_run(project, call
     if is_skipped:
         called = call("gate", "--base=main", "--bin=./kv", "--strict")
         assert called.code == 0
-        assert name in called.out.splitlines()[-1]
+        assert name in called.out.splitlines()[-2]
 
 
 @pytest.mark.parametrize("name", ["plugins/new.py", "db/migrations/20270102T153000Z-keys/up.sql"])

@@ -76,3 +76,13 @@ def test_a_function_that_was_barely_reached_is_marked_once(new_logic):
     for _ in range(2):
         untested.add_barely_reached(answer, changed, 3)
     assert [one.places[0].first for one in answer.findings] == [changed[0].changed[0][0]]
+
+
+@pytest.mark.parametrize(("other", "is_new"), [("", False), ("class Base:\n    def bump(self): ...", True)])
+def test_a_renamed_function_is_a_refactoring_unless_its_name_has_another_use(tmp_path, other, is_new):
+    for version, name in (("old", "bump"), ("new", "advance")):
+        (tmp_path / version).mkdir()
+        (tmp_path / version / "core.py").write_text(MODULE.format("go(self.bump())").replace("bump", name))
+        (tmp_path / version / "other.py").write_text(other)
+    change, files = Change(tmp_path / "new", tmp_path / "old"), [*tmp_path.glob("new/*.py")]
+    assert bool(without_refactorings(change, change.edits(files), files)) == is_new

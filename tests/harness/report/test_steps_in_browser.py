@@ -7,7 +7,8 @@ import shutil
 import pytest
 
 from harness.report import run_report
-from harness.storage.steps_file import read_steps, write_steps
+from harness.shrinking.inspection import STEPS_VARIABLE, record_blame
+from harness.storage.steps_file import Blame, read_steps, write_steps
 from tests.harness.report import chromium, stepped
 from tests.harness.report.chromium import OVERFLOWING, quiet
 
@@ -120,3 +121,16 @@ def test_an_address_selects_a_folded_step_whose_text_stays_text(page, raft, tmp_
     page.type("#step-find", "<img")
     assert set(map(int, texts(page, ".step .gutter"))) == {selected(page), step.number}
     quiet(page)
+
+
+def test_the_page_opens_at_the_step_that_a_gate_blames(page, raft, tmp_path, monkeypatch):
+    run = shutil.copytree(raft.parent, tmp_path / "run")
+    early = next(step for step in read_steps(run).steps if step.received and not step.marks)
+    source = "   12  if a <b>c:"
+    monkeypatch.setenv(STEPS_VARIABLE, "20")
+    assert not record_blame(run, Blame("nobody", early.number, "cause", [], source))
+    assert record_blame(run, Blame(early.node, early.number, "cause", [], source))
+    visit(page, run_report(run))
+    assert selected(page) == early.number
+    assert texts(page, f"{SELECTED} .wrong") == ["cause"]
+    assert texts(page, "#step pre") == [source]

@@ -64,7 +64,7 @@ class Outcome:
         return self.code in self.expected
 
     def line(self) -> str:
-        last = self.output.strip().rpartition("\n")[2]
+        last = self.output.partition("\nreport: ")[0].strip().rpartition("\n")[2]
         if self.was_retried:
             last = f"(second try, with more minutes) {last}"
         return (

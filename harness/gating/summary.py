@@ -1,0 +1,174 @@
+"""Chooses what a reviewer reads of a gate's decision: whether to merge, why, and what to do next."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.gating import acceptance
+from harness.gating.answers import Finding
+from harness.gating.decision import CHECKED, DEPLOYABLE, NOTICED, SLOWER, TESTED, Decision, Section
+from harness.shrinking import regression
+from harness.storage import shrunk
+from harness.storage.store import run_argument
+from nemeses.phrases import listing
+
+SKIPPED_MAX = 10
+REPLAY, CONFIRM = "Replay it", "Confirm a fix"
+NO_SLOWDOWN = "No measured cost or latency grew by more than its tolerance."
+ADVICE = {
+    CHECKED: "Make sure that this hides no failure.",
+    DEPLOYABLE: "Make sure that old and new nodes still work together.",
+    SLOWER: "Check this cost by hand.",
+}
+"""what to do about a warning; those of the other questions say it themselves"""
+
+
+class Point(NamedTuple):
+    """Something that the reviewer must know, and the finding that shows it, if one does."""
+
+    section: Section
+    text: str
+    finding: Finding | None = None
+
+
+def points(decision: Decision) -> list[Point]:
+    """Return why a change has not passed, or else what to check before it is merged. The main point is first."""
+    if decision.deciding:
+        return [point for section in decision.deciding for point in _obstacles(section)]
+    sections = sorted(decision.sections, key=lambda one: one.question not in (NOTICED, TESTED))
+    weak = [Point(one, _sentence(reason)) for one in sections for reason in one.answer.weak]
+    distinct: dict[tuple[str, str], Point] = {}
+    for point in (*weak, *(point for section in sections for point in _warnings(section))):
+        distinct.setdefault((point.section.protocol, point.text), point)
+    return list(distinct.values())
+
+
+def _obstacles(section: Section) -> Iterator[Point]:
+    findings = worst_first(section)
+    if section.answer.verdict == "invalid":
+        yield from (Point(section, _harm(finding), finding) for finding in findings if finding.stops)
+    else:
+        yield Point(section, _sentence(section.answer.undecided))
+        yield from (Point(section, heading(one), one) for one in findings if one.run and one.warns)
+
+
+def _harm(finding: Finding) -> str:
+    """Say where the harm is done, and what a client saw of it. A failure that a line can accept says why."""
+    if not finding.symptom:
+        return heading(finding)
+    if finding.key:
+        return f"{heading(finding)} {finding.symptom}"
+    return _where(finding) + finding.symptom
+
+
+def _warnings(section: Section) -> Iterator[Point]:
+    """Yield the first warning of an answer. No edit to a check may hide behind another, so these all count."""
+    warnings = [
+        finding for finding in section.answer.findings if finding.warns and not _is_repeated(section, finding)
+    ]
+    shown = warnings if section.question == CHECKED else warnings[:1]
+    more = f"The report has {len(warnings) - len(shown)} more." if shown != warnings else ""
+    for finding in shown:
+        parts = heading(finding), ADVICE.get(section.question), more
+        yield Point(section, " ".join(filter(None, parts)), finding)
+
+
+def _is_repeated(section: Section, finding: Finding) -> bool:
+    """Return whether a warning only marks a line, which the reason for a weak pass names too."""
+    words = {word.rstrip(",") for reason in section.answer.weak for word in reason.split()}
+    lines = {f"{Path(place.file).name}:{place.first}" for place in finding.places}
+    return not finding.details and bool(lines & words)
+
+
+def tolerated(decision: Decision) -> list[str]:
+    """Return what the runs of real systems let pass. In simulation it is routine, and only in the report."""
+    real = {one.protocol for one in decision.sections if one.question == TESTED}
+    return [line for one in decision.sections if one.protocol in real for line in one.answer.tolerated]
+
+
+def reason(decision: Decision) -> str:
+    """Return the sentences that follow the headline."""
+    if found := points(decision):
+        return named(decision, found[0])
+    if decision.skipped and not decision.sections:
+        return f"Nothing was run, because the change edits only {listing(decision.skipped, SKIPPED_MAX)}."
+    if not decision.sections:
+        return "The change affects no system under test, so nothing was run."
+    conclusions = [one.answer.conclusion for one in decision.sections if one.answer.conclusion]
+    return " ".join([*conclusions, "The change can be merged."])
+
+
+def named(decision: Decision, point: Point) -> str:
+    """Return the text of a point, after its system if the gate has several."""
+    is_ambiguous = len(decision.systems) > 1 and point.section.protocol
+    return f"{point.section.protocol}: {point.text}" if is_ambiguous else point.text
+
+
+def rows(decision: Decision) -> list[Section]:
+    """Return the answers that get a row. That about the checks gets one only if the change edits them."""
+    return [
+        one
+        for one in decision.sections
+        if one.question != CHECKED or one.answer.findings or one.answer.undecided
+    ]
+
+
+def label(decision: Decision, section: Section) -> str:
+    return section.title if len(decision.systems) > 1 else section.statement
+
+
+def statement(section: Section) -> str:
+    """Return the sentence in an answer's row."""
+    answer = section.answer
+    if answer.verdict == "unknown":
+        return _sentence(answer.undecided)
+    if failures := [finding for finding in worst_first(section) if finding.level == "failure"]:
+        return heading(failures[0])
+    if answer.skipped:
+        return answer.summary
+    if section.word == "warning":
+        concerns = [*answer.weak, *(heading(finding) for finding in answer.findings if finding.warns)]
+        return _sentence(re.split(r"[.;] ", concerns[0])[0])  # without its remedy
+    return answer.brief or (NO_SLOWDOWN if section.question == SLOWER else answer.summary)
+
+
+def _sentence(text: str) -> str:
+    """Make a sentence of a phrase. It may begin with the name of an anomaly or a file, which stays as it is."""
+    is_word = text.partition(" ")[0].isalpha()
+    return (text[0].upper() + text[1:] if is_word else text).removesuffix(".") + "."
+
+
+def _where(finding: Finding) -> str:
+    return f"{finding.places[0].file}:{finding.places[0].first}: " if finding.places else ""
+
+
+def heading(finding: Finding) -> str:
+    accepted = f" Accepted because {finding.accepted}" if finding.accepted else ""
+    return f"{_where(finding)}{finding.text}{accepted}"
+
+
+def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
+    """Yield what the author can do about a finding, each with the command or the line to copy."""
+    if finding.run:
+        yield REPLAY, f"splitbrain replay {run_argument(Path(finding.run))}"
+        if (test := Path(finding.run, shrunk.FOLDER, regression.FILE)).is_file():
+            yield CONFIRM, shlex.join(["pytest", str(test)])
+    line = acceptance.suggestion(section.protocol, finding)
+    if finding.stops and line:
+        yield f"Fix it, or if it is intended, add this line to {acceptance.FILE}", line
+    elif _awaits_acceptance(finding):
+        yield f"If the base has it too, add this line to {acceptance.FILE}", line
+
+
+def _awaits_acceptance(finding: Finding) -> bool:
+    return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
+
+
+def worst_first(section: Section) -> list[Finding]:
+    return sorted(
+        section.answer.findings, key=lambda one: (not one.stops, not _awaits_acceptance(one), not one.warns)
+    )

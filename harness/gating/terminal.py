@@ -1,0 +1,110 @@
+"""The lines with which a gate ends in a terminal.
+
+Each begins with our own text, so that a CI server takes none for a command.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from textwrap import shorten
+from typing import NamedTuple
+
+from harness.gating import summary
+from harness.gating.decision import Decision, Section
+from harness.gating.summary import Point
+
+COLUMNS = 100
+FAILURE_LINES_MAX = 13
+"""A gate has printed two lines before these: its versions, and that it has found a failure."""
+SOURCE_LINES_MAX = 4
+STYLES = {"passed": "green", "failed": "red", "warning": "yellow", "undecided": "yellow"}
+
+
+class Line(NamedTuple):
+    text: str
+    style: str | None = None
+
+
+def lines(decision: Decision, report: Path) -> list[Line]:
+    """Return the answers and what to look at, and then the verdict, the report and the next command."""
+    points = summary.points(decision)
+    verdict = _plain(f"{decision.headline}. {summary.reason(decision)}")
+    end = [Line(verdict, f"bold {STYLES[decision.word]}"), Line(f"report: {report}")]
+    rows = summary.rows(decision)
+    is_plain = len(decision.systems) == 1 and not points
+    answers = [*map(_row, rows)] if is_plain else [*_by_result(decision, rows)]
+    if not decision.deciding:
+        warnings = (Line(_plain(f"warning: {summary.named(decision, one)}")) for one in points[1:])
+        return [*answers, *_tolerated(decision), *warnings, *end]
+    replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
+    end += [Line(f"next: {command}") for command in replays[:1]]
+    end += _acceptances(points[0], "next:")
+    main = [*_evidence(points[0])]
+    room = FAILURE_LINES_MAX - _height([*answers, *main, *end])
+    return [*answers, *_others(decision, points[1:], room), *main, *end]
+
+
+def _plain(text: str) -> str:
+    return " ".join(text.split())
+
+
+def _height(some: Iterable[Line]) -> int:
+    return sum(math.ceil(len(line.text) / COLUMNS) for line in some)
+
+
+def _row(section: Section) -> Line:
+    text = f"{section.statement:<11} {section.word}  {_plain(summary.statement(section))}"
+    return Line(text, STYLES.get(section.word))
+
+
+def _by_result(decision: Decision, rows: Sequence[Section]) -> Iterator[Line]:
+    """Yield a line with the results of each system. Systems whose results agree share one."""
+    results: dict[str, list[str]] = {}
+    for section in rows:
+        system = section.protocol if len(decision.systems) > 1 else ""
+        results.setdefault(system, []).append(f"{section.statement}: {section.word}.")
+    systems: dict[str, list[str]] = {}
+    for system, parts in results.items():
+        systems.setdefault(" ".join(parts), []).append(system)
+    for text, names in systems.items():
+        yield Line(_plain(f"{text} ({', '.join(names)})") if any(names) else text)
+
+
+def _tolerated(decision: Decision) -> list[Line]:
+    tolerated = "; ".join(summary.tolerated(decision))
+    return [Line(shorten(tolerated, COLUMNS, placeholder=" ... (see the report)"))] if tolerated else []
+
+
+def _actions(point: Point) -> list[tuple[str, str]]:
+    return list(summary.actions(point.section, point.finding)) if point.finding else []
+
+
+def _acceptances(point: Point, prefix: str) -> Iterator[Line]:
+    for what, text in _actions(point):
+        if what not in (summary.REPLAY, summary.CONFIRM):
+            yield Line(f"{prefix} {what[0].lower()}{what[1:]}: {_plain(text)}")
+
+
+def _evidence(point: Point) -> Iterator[Line]:
+    """Yield why the change is blamed, and the harmful lines."""
+    if point.finding is None:
+        return
+    if point.finding.proof:
+        yield Line(_plain(point.finding.proof))
+    source = point.finding.source.splitlines()
+    if len(source) > SOURCE_LINES_MAX:
+        source = [*source[: SOURCE_LINES_MAX - 1], "  ..."]
+    yield from (Line(line if len(line) <= COLUMNS else f"{line[: COLUMNS - 3]}...") for line in source)
+
+
+def _others(decision: Decision, points: Sequence[Point], room: int) -> Iterator[Line]:
+    """Yield as many further points as fit, and count the rest."""
+    for done, point in enumerate(points):
+        own = [Line(_plain(f"also: {summary.named(decision, point)}")), *_acceptances(point, "     ")]
+        room -= _height(own)
+        if room < 1:
+            yield Line(f"also: {len(points) - done} more in the report")
+            return
+        yield from own

@@ -1,0 +1,118 @@
+"""What a reviewer reads of a gate: its wording, its length, and when a pass is green."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from benchmarks.gate import amber_rows
+from harness.gating import deployment, reports, skipped, terminal
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
+from harness.gating.reach import Reach
+from harness.hunting.simulated_scheduler import SimulatedScheduler
+from tests.golden import assert_golden, screen_lines
+from tests.harness.gating.projects import REFACTORED, REWRITTEN, end_hunts_after, only_the_hunt, project
+from tests.text import mentions
+
+__all__ = ["only_the_hunt", "project"]  # fixtures
+
+VARYING = {r"\b[0-9a-f]{10}\b": "0123456789", r"\d+(?= simulated)": "N", r"(?<=\.py:)\d+": "LINE"}
+STALE = Finding(
+    text="New failure: linearizability:nonlinearizable.",
+    symptom="Stale read: on key 0, a read returned an older value than an earlier response had confirmed.",
+    proof="Cause: the change to Node.read (kv.py:11-19).",
+    details=["Cause: the change to Node.read (kv.py:11-19)."],
+    places=[Place("kv.py", 11, 19)],
+    source="\n".join(f"{line:>5}  step({line})" for line in range(11, 20)),
+    run="run",
+)
+SYNCS = Finding(text="The syncs per operation went from 1 to 2.", key="syncs", percent=100)
+RARE = Finding(text="This failure is too rare to tell.", level="warning", key="old:set:lost", run="run")
+CASES = {
+    "failed": {
+        CORRECT: Answer(summary="", findings=[STALE]),
+        **{question: skipped.after_failure() for question in (DEPLOYABLE, SLOWER, NOTICED)},
+    },
+    "slower": {SLOWER: Answer(summary="", findings=[SYNCS]), NOTICED: skipped.after_failure()},
+    "inconclusive": {CORRECT: Answer(summary="", findings=[RARE], undecided="a run failed with set:lost")},
+}
+
+
+def decided(answers, systems=("kv",)):
+    passed = {one: Answer(summary="Checked.") for one in (CORRECT, CHECKED, DEPLOYABLE, SLOWER, NOTICED)}
+    sections = [Section(name, *one) for name in systems for one in (passed | answers).items()]
+    return Decision(
+        ref="main", base="a" * 40, head="b" * 40, is_dirty=False, command="gate", sections=sections
+    )
+
+
+def printed(decision):
+    return "".join(f"{line.text}\n" for line in terminal.lines(decision, Path("report.html")))
+
+
+@pytest.mark.needs("git")
+@pytest.mark.usefixtures("only_the_hunt")
+@pytest.mark.parametrize(("name", "amber"), [("passed", []), ("weak", ["Exercised"])])
+def test_without_a_difference_only_a_recognized_refactoring_is_green(project, monkeypatch, name, amber):
+    end_hunts_after(monkeypatch, 20)
+    monkeypatch.setattr(SimulatedScheduler, "cpu_share", 1.0)
+    monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Checked."))
+    monkeypatch.setattr("harness.cli.gate.say_if_uncompiled", lambda: None)
+    project.edit(REWRITTEN if amber else REFACTORED)
+    called = project.gate("--minutes=30")
+    assert called.code == 0
+    assert amber_rows(project.result("summary.md")) == amber
+    assert screen_lines(called.out) <= 8
+    assert_golden(f"gate-{name}", f"{called.out}\n{project.result('summary.md')}", VARYING)
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_wording_of_a_change_that_does_not_pass(name):
+    decision = decided(CASES[name])
+    assert_golden(f"gate-{name}", f"{printed(decision)}\n{reports.markdown(decision)}")
+
+
+def test_many_failures_and_many_systems_fit_on_the_screen():
+    failed = decided({CORRECT: Answer(summary="", findings=[STALE, *[SYNCS] * 20])})
+    assert screen_lines(printed(failed)) <= 15 - 2
+    assert mentions(printed(failed), "more in the report")
+    assert screen_lines(printed(decided({}, systems="abcdefg"))) <= 8 - 1
+
+
+@pytest.mark.parametrize(("level", "word"), [("note", "passed"), ("warning", "warning")])
+def test_a_note_is_only_in_the_report(tmp_path, level, word):
+    decision = decided({SLOWER: Answer(summary="", findings=[Finding(text="Remark", level=level)])})
+    assert decision.word == word
+    assert "Remark" in reports.html(decision, tmp_path)
+    for text in (
+        printed(decision),
+        reports.markdown(decision),
+        "".join(reports.github_annotations(decision)),
+    ):
+        assert ("Remark" in text) == (level == "warning")
+
+
+def test_no_weakness_and_no_edit_to_a_check_is_left_out():
+    names = [f"item-{number}" for number in range(8)]
+    edits = [Finding(text=name, level="warning") for name in names[:4]]
+    decision = decided(
+        {CHECKED: Answer(summary="", findings=edits), CORRECT: Answer(summary="", weak=names[4:])}
+    )
+    assert mentions(printed(decision), *names)
+    assert mentions(reports.markdown(decision), *names)
+
+
+@pytest.mark.parametrize(
+    ("differing", "has_new_logic", "is_weak"),
+    [([10], True, False), ([9], True, True), ([0], False, False), ([1], False, True), ([99, 0], True, True)],
+)
+def test_every_protocol_must_reach_the_change(differing, has_new_logic, is_weak):
+    reach, answer = Reach("main"), Answer(summary="")
+    for number, runs in enumerate(differing):
+        hunter = Mock(scheduler=Mock(differing=runs), short=Mock(runs=100))
+        reach.add(str(number), hunter, has_new_logic=has_new_logic)
+    reach.add_to(answer, [])
+    assert bool(answer.weak) == is_weak
