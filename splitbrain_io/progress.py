@@ -6,10 +6,11 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from splitbrain_io.console import console, progress_lines, say
+from splitbrain_io.console import console, progress_lines
 
 PROGRESS_INTERVAL_S = 30
 """seconds between two lines of progress where there is no terminal"""
@@ -18,11 +19,11 @@ PREFIX = "... "
 
 
 @contextmanager
-def status_line(first: str) -> Iterator[Callable[[str], None]]:
+def status_line(first: str, screen: Console | None = None) -> Iterator[Callable[[str], None]]:
     """Yield a function that shows progress. ``say`` prints above the line, and a nested block takes it over."""
-    screen = console()
+    screen = screen or console()
     if not screen.is_terminal:
-        yield _periodic()
+        yield _periodic(screen)
     elif progress_lines:
         outer = progress_lines[0].get_renderable()
         _rewrite(first)
@@ -49,13 +50,13 @@ def _rewrite(text: str) -> None:
         live.update(_line(text))
 
 
-def _periodic() -> Callable[[str], None]:
+def _periodic(screen: Console) -> Callable[[str], None]:
     last = time.perf_counter()
 
     def show(text: str) -> None:
         nonlocal last
         if time.perf_counter() - last > PROGRESS_INTERVAL_S:
             last = time.perf_counter()
-            say(_line(text).plain)
+            screen.print(Text(_line(text).plain))
 
     return show

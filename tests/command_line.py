@@ -23,6 +23,11 @@ class Called:
     out: str
     err: str
 
+    @property
+    def directory(self) -> Path:
+        """The directory of the report that the command has printed."""
+        return Path(self.out.rpartition("report: ")[2].splitlines()[0]).parent
+
 
 Call = Callable[..., Called]
 

@@ -17,9 +17,10 @@ COLUMNS = 100
 DIRECTORY = Path(__file__).with_name("golden_files")
 _VARYING = {
     r"\d{8}T\d{6}Z(-\d+)(\.\d+)?": r"20270101T120000Z\1",
-    r"(splitbrain \w+ )[0-9a-f]{7}\b": r"\g<1>7f3a09c",
+    r"(splitbrain \w+ |\brun )[0-9a-f]{7}\b": r"\g<1>7f3a09c",
+    r"(?m) +$": "",
 }
-"""times and ids, and what stands for them"""
+"""times, ids and padding, and what stands for them"""
 
 
 def without_progress(output: str) -> str:

@@ -76,7 +76,13 @@ BANS: dict[str, tuple[str, ...]] = {
         *FLEET_CLIENTS,
     ),
     "time.monotonic_ns": ("harness/live", "checkers", "nodes/clock.py"),
-    "time.perf_counter": ("harness/running/run.py", "harness/checking", "harness/cli", "checkers"),
+    "time.perf_counter": (
+        "harness/running/run.py",
+        "harness/checking",
+        "harness/cli",
+        "checkers",
+        "splitbrain_io/progress.py",
+    ),
     "time.sleep": (
         "harness/vm/machine.py",
         "harness/gating/real/builds.py",

@@ -350,9 +350,15 @@ class Tasks(Running):
             if overlap and not self._fault_free.clocks_undisturbed(since):
                 self._unjudged += 1
             elif overlap:
+                length, start = (
+                    (self._plan[name].timeout, first.invoke.time)
+                    if until == timeout
+                    else (first.lease, first.begin)
+                )
+                limit = "the task's timeout" if until == timeout else "its lease"
                 text = (
-                    f"{who(first.done)} held the task with token {first.token} for at least {seconds(first.lease)} "
-                    f"from {seconds(first.begin)}, but {who(second.done)} claimed the task with token "
+                    f"{who(first.done)} held the task with token {first.token} for {limit} of {seconds(length)} "
+                    f"from {seconds(start)}, but {who(second.done)} claimed the task with token "
                     f"{second.token} at {seconds(second.done.time)}"
                 )
                 if first.done.process == second.done.process:

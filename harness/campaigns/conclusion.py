@@ -28,6 +28,8 @@ class Criterion(msgspec.Struct, frozen=True):
 
     text: str
     code: int
+    runs: list[str] = []
+    """the directories of the runs that broke it"""
 
     @property
     def verdict(self) -> Verdict:
@@ -49,24 +51,33 @@ class Conclusion(msgspec.Struct, frozen=True):
         return WORDS[self.verdict]
 
     @property
+    def unmet(self) -> list[Criterion]:
+        return [one for one in self.criteria if one.code != OK]
+
+    @property
     def reason(self) -> str:
         """The criterion that decided the result, with the number of further ones that are not met."""
-        unmet = [one.text for one in self.criteria if one.code != OK]
+        unmet = [one.text for one in self.unmet]
         if not unmet:
             return "every criterion was met" if self.code == OK else "no criterion was recorded"
         return unmet[0] if len(unmet) == 1 else f"{unmet[0]}, and {len(unmet) - 1} more not met"
 
 
-def conclude(code: int, lines: Sequence[str], codes: Sequence[int]) -> Conclusion:
-    """Combine a campaign's exit code with the line and the exit code of each criterion.
+def conclude(
+    code: int, lines: Sequence[str], codes: Sequence[int], runs: Sequence[list[str]] = ()
+) -> Conclusion:
+    """Combine a campaign's exit code with the line, the exit code and the runs of each criterion.
 
     Releases before 0.6.0 stored no ``codes``. Each criterion that is not met then gets the campaign's code.
+    Releases before 0.8.0 stored no ``runs``.
     """
     if len(codes) != len(lines):
         codes = [code if line.startswith(NOT_MET) else OK for line in lines]
+    if len(runs) != len(lines):
+        runs = [[] for _ in lines]
     criteria = [
-        Criterion(line.removeprefix(MET if own == OK else NOT_MET), own)
-        for line, own in zip(lines, codes, strict=True)
+        Criterion(line.removeprefix(MET if own == OK else NOT_MET), own, blamed)
+        for line, own, blamed in zip(lines, codes, runs, strict=True)
     ]
     return Conclusion(code, sorted(criteria, key=lambda one: (one.code == OK, one.code != code)))
 
@@ -78,9 +89,11 @@ class StoredGate(msgspec.Struct, frozen=True):
     lines: list[str] = []
     codes: list[int] = []
     """for each line, the exit code that its criterion alone would cause"""
+    runs: list[list[str]] = []
+    """for each line, the directories of the runs that broke its criterion"""
 
     def conclusion(self, code: int | None) -> Conclusion:
         """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""
         if code is None:
             code = OK if self.passed else INVALID
-        return conclude(code, self.lines, self.codes)
+        return conclude(code, self.lines, self.codes, self.runs)

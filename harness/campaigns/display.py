@@ -1,31 +1,26 @@
-"""Shows the progress of a campaign: a live table on a terminal, else plain lines."""
+"""Shows the progress of a campaign, and its table of results."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from pathlib import Path
-from typing import TextIO
 
 from rich import box
-from rich.console import Console, Group, RenderableType
-from rich.live import Live
+from rich.console import Console
 from rich.style import Style
 from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.campaign import Planned
 from harness.campaigns.fault_table import Cell, FaultTable
-from harness.campaigns.journal_entry import Entry, Figures, figures
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.tally import Tally
 from harness.campaigns.time_left import TimeLeft
 from harness.diagnosis import prose
-from nemeses.phrases import count
+from splitbrain_io.console import console, detail, is_verbose, say
 from splitbrain_io.printable import printable
-
-LINES_MAX = 200
-"""A larger campaign prints a line only for about this many runs, and for each unexpected outcome."""
-
-UNDER_WAY_MAX = 8
+from splitbrain_io.progress import PREFIX, status_line
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
@@ -50,122 +45,83 @@ def surprising(entry: Entry) -> bool:
     return entry.failed or (entry.expect == "valid" and entry.verdict != "valid")
 
 
-class PlainProgress:
-    """A progress display that prints one line per run, suitable for logs."""
+def announce(entry: Entry, screen: Console) -> None:
+    """Show a failure as soon as it is found. A log needs that, as its job may be killed before the summary."""
+    if is_verbose():
+        say(run_line(entry), COLOURS[entry.verdict])
+    elif not screen.is_terminal:
+        screen.print(Text(f"{PREFIX}found {entry.sign or 'an error'} in {entry.folder}"))
 
-    def __init__(self, out: TextIO | None = None, planned: Sequence[Planned] = ()) -> None:
+
+class CampaignProgress:
+    """Counts the finished runs in the line of progress. Under ``--verbose``, each also gets a line of its own."""
+
+    def __init__(self, planned: Sequence[Planned] = ()) -> None:
         self._left = TimeLeft(planned)
-        self._out = out or sys.stdout
         self._total = 0
-        self._done = 0
+        self._done = Tally()
+        self._signs: set[str] = set()
         self._under_way: list[str] = []
+        self._line = ExitStack()
+        self._show: Callable[[str], None] = lambda _: None
 
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
-        del name
-        self._total, self._done = total, len(done)
+        self._total = total
         for entry in done:
+            self._done.add(entry.standing)
             self._left.skip(entry)
-
-    def started(self, folder: str) -> None:
-        self._under_way.append(folder)
-
-    def waiting(self) -> None:
-        print(f"       running: {', '.join(self._under_way)}{self._left.suffix}", file=self._out, flush=True)
-
-    def note(self, text: str, ended: str = "") -> None:
-        self._under_way = [folder for folder in self._under_way if folder != ended]
-        if text:
-            print(f"       {printable(text)}", file=self._out, flush=True)
-
-    def finished(self, entry: Entry, remaining: int) -> None:
-        self.note("", entry.folder)
-        self._done += 1
-        self._left.finished(entry)
-        total = self._done + remaining
-        every = max(1, self._total // LINES_MAX)
-        if surprising(entry) or self._done % every == 0 or not remaining:
-            number = f"[{entry.number + 1}] " if entry.number >= 0 else ""
-            first, newline, rest = printable(run_line(entry)).partition("\n")
-            line = f"{self._done:>5}/{total} done  {number}{first}{self._left.suffix}{newline}{rest}"
-            print(line, file=self._out, flush=True)
-
-    def end(self) -> None:
-        pass
-
-
-class LiveProgress:
-    """A table with a row for each group, system, workload, nemesis and environment, redrawn in place."""
-
-    def __init__(self, console: Console, planned: Sequence[Planned] = ()) -> None:
-        self._left = TimeLeft(planned)
-        self._console = console
-        self._live: Live | None = None
-        self._rows: dict[tuple[str, ...], list[Entry]] = {}
-        self._name = ""
-        self._done = 0
-        self._total = 0
-        self._under_way: list[str] = []
-
-    def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
-        self._name, self._total = name, total
-        for entry in done:
-            self._add(entry)
-            self._left.skip(entry)
-        self._live = Live(self._draw(), console=self._console, refresh_per_second=4)
-        self._live.start()
+        self._show = self._line.enter_context(status_line(f"starting {name}"))
 
     def started(self, folder: str) -> None:
         self._under_way.append(folder)
         self.waiting()
 
     def waiting(self) -> None:
-        if self._live is not None:
-            self._live.update(self._draw())
-
-    def _add(self, entry: Entry) -> None:
-        self._done += 1
-        self._rows.setdefault(entry.kind, []).append(entry)
+        results = f": {self._done.brief}" if self._done.runs else ""
+        running = f"; running: {', '.join(self._under_way)}" if self._under_way else ""
+        self._show(f"{self._done.runs}/{self._total} done{results}{self._left.suffix}{running}")
 
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]
         if text:
-            self._console.print(Text(printable(text)))
+            detail(text)
 
     def finished(self, entry: Entry, remaining: int) -> None:
         self.note("", entry.folder)
-        self._add(entry)
+        self._done.add(entry.standing)
         self._left.finished(entry)
-        self._total = self._done + remaining
-        if self._live is not None:
-            if surprising(entry):
-                self._live.console.print(Text(run_line(entry), style=COLOURS[entry.verdict]))
-            self._live.update(self._draw())
+        self._total = self._done.runs + remaining
+        if is_verbose():
+            number = f"[{entry.number + 1}] " if entry.number >= 0 else ""
+            say(f"{self._done.runs:>5}/{self._total} done  {number}{run_line(entry)}")
+        elif entry.standing == "invalid" and entry.sign not in self._signs:
+            self._signs.add(entry.sign)
+            announce(entry, console())
+        self.waiting()
 
     def end(self) -> None:
-        if self._live is not None:
-            self._live.stop()
-
-    def _draw(self) -> RenderableType:
-        table = Table(
-            title=f"{self._name}: {self._done} of {count(self._total, 'run')}{self._left.suffix}",
-            title_justify="left",
-        )
-        for head in ("group", "system", "workload", "nemesis", "env", "results"):
-            table.add_column(head, overflow="fold")
-        for head in ("operations", "ok"):
-            table.add_column(head, justify="right")
-        table.add_column("effective faults", overflow="fold")
-        for key, entries in self._rows.items():
-            table.add_row(*key, *_cells(figures(entries)))
-        shown = ", ".join(self._under_way[:UNDER_WAY_MAX])
-        return Group(table, Text(f"running: {shown}" if shown else "", style="dim"))
+        self._line.close()
 
 
-def _cells(total: Figures) -> list[RenderableType]:
-    results = Text(", ").join(Text(text, style=TONES[name]) for name, text in total.counts.parts.items())
-    rates = {family: total.bite_rate(family) for family in total.bite}
-    bite = ", ".join(f"{family} {100 * rate:.0f} %" for family, rate in rates.items() if rate is not None)
-    return [results, f"{total.operations:,}", f"{100 * total.ok_fraction:.0f} %", bite]
+def _result(cell: Cell | None, folder: Path) -> Text:
+    """Return a cell's result, which a terminal links to its run's report."""
+    if cell is None:
+        return Text("not run", "dim")
+    link = (folder / cell.report).absolute().as_uri() if cell.report else None
+    return Text.assemble((cell.result, Style(color=TONES[cell.tone], bold=True, link=link)))
+
+
+def show_results(console: Console, table: FaultTable, folder: Path) -> None:
+    """Print the table of systems by faults, with one line for each fault."""
+    grid = Table(box=None, pad_edge=False)
+    grid.add_column(overflow="fold")
+    for column in table.columns:
+        namesakes = [other for other in table.columns if other.system == column.system]
+        differences = [one for one in column.details if any(one not in other.details for other in namesakes)]
+        grid.add_column(Text(printable("\n".join([column.system, *differences]))), overflow="fold")
+    for label, cells in table.rows.items():
+        grid.add_row(Text(printable(label)), *(_result(cell, folder) for cell in cells))
+    console.print(grid, soft_wrap=False)
 
 
 def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool = False) -> None:
@@ -177,10 +133,9 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
     reports: dict[int, str] = {}
 
     def text(cell: Cell | None) -> Text:
+        result = _result(cell, folder)
         if cell is None:
-            return Text("not run", "dim")
-        link = (folder / cell.report).absolute().as_uri() if cell.report else None
-        result = Text.assemble((cell.result, Style(color=TONES[cell.tone], bold=True, link=link)))
+            return result
         if cell.report and not brief:
             reports[cell.run.number + 1] = cell.report
             result.append(f" [{cell.run.number + 1}]")
@@ -196,8 +151,3 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
     console.print(grid, soft_wrap=False)
     for number, report in sorted(reports.items()):
         console.print(Text(printable(f"[{number}] {folder / report}")))
-
-
-def progress(console: Console, planned: Sequence[Planned] = ()) -> PlainProgress | LiveProgress:
-    """Return a live table display if the console is a terminal, else a line-based one."""
-    return LiveProgress(console, planned) if console.is_terminal else PlainProgress(planned=planned)

@@ -7,6 +7,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.campaigns.conclusion import Conclusion, Criterion
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
 from nemeses.phrases import count, listing
@@ -76,7 +77,7 @@ def is_variant_of(variant: str, fault: str) -> bool:
     return fault in (variant, variant.partition(":")[0])
 
 
-def fault_table(entries: Iterable[Entry]) -> FaultTable | None:
+def fault_table(entries: Iterable[Entry], conclusion: Conclusion | None = None) -> FaultTable | None:
     """Build the table from a campaign's runs, in the order of its plan. Return None if no run belongs to a row."""
     runs = [entry for entry in entries if entry.rows]
     if not runs:
@@ -84,10 +85,10 @@ def fault_table(entries: Iterable[Entry]) -> FaultTable | None:
     by_column: dict[Column, list[Entry]] = {}
     for run in runs:
         by_column.setdefault(_column(run), []).append(run)
-    return _table(runs, by_column)
+    return _table(runs, by_column, conclusion)
 
 
-def default_table(entries: Iterable[Entry]) -> FaultTable:
+def default_table(entries: Iterable[Entry], conclusion: Conclusion | None = None) -> FaultTable:
     """Build the table of a campaign that defines none. A column has all the workloads and sizes of a system."""
     runs = [msgspec.structs.replace(entry, rows=_default_rows(entry)) for entry in entries]
     by_system: dict[tuple[str, str], list[Entry]] = {}
@@ -99,7 +100,7 @@ def default_table(entries: Iterable[Entry]) -> FaultTable:
         size = (f"{smaller[0]} to " if smaller else "") + count(largest, "node")
         workloads = listing(list(dict.fromkeys(run.workload for run in own)), 3)
         by_column[Column(system, (f"{size}, {env}" if largest else env, workloads))] = own
-    return _table(runs, by_column)
+    return _table(runs, by_column, conclusion)
 
 
 def _default_rows(run: Entry) -> dict[str, str]:
@@ -110,16 +111,33 @@ def _default_rows(run: Entry) -> dict[str, str]:
     return {name: name for name in types} or NO_FAULTS
 
 
-def _table(runs: Sequence[Entry], by_column: Mapping[Column, Sequence[Entry]]) -> FaultTable:
+def _table(
+    runs: Sequence[Entry], by_column: Mapping[Column, Sequence[Entry]], conclusion: Conclusion | None
+) -> FaultTable:
     missed = {hunt.cell: hunt for hunt in hunts(runs) if not hunt.caught}
 
     def cell(label: str, of_column: Sequence[Entry]) -> Cell | None:
         own = [run for run in of_column if label in run.rows]
-        return msgspec.structs.replace(_cell(label, own, missed), runs=own) if own else None
+        if not own:
+            return None
+        by_verdicts = msgspec.structs.replace(_cell(label, own, missed), runs=own)
+        return _with_criteria(by_verdicts, conclusion.unmet if conclusion else ())
 
     labels = dict.fromkeys(label for run in runs for label in run.rows)
     rows = {label: [cell(label, own) for own in by_column.values()] for label in labels}
     return FaultTable(list(by_column), rows)
+
+
+def _with_criteria(cell: Cell, unmet: Sequence[Criterion]) -> Cell:
+    """Keep a cell from passing if one of its runs broke a pass criterion, although its history is valid."""
+    if cell.tone != "valid":
+        return cell
+    for criterion in unmet:
+        blamed = set(criterion.runs)
+        if runs := [run for run in cell.runs if run.folder in blamed]:
+            name = criterion.text.partition(":")[0]  # the figure after it may be that of another cell
+            return Cell(criterion.verdict, "criterion not met", [name], runs[0], cell.runs)
+    return cell
 
 
 def _system(run: Entry) -> str:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Iterable, Sequence
 from statistics import fmean
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Protocol
 
 import msgspec
 
@@ -19,11 +19,17 @@ from splitbrain_loader.renamed import RenamedKeywords
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
-_Demand = Callable[[bool, str, str, int], None]
 LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
 COUNTS = ("invalid", "unknown")
 """the criteria that need no measurement"""
+
+
+class _Demand(Protocol):
+    def __call__(
+        self, met: bool, name: str, text: str, code: int, runs: Iterable[Entry | Recurrence] = ()
+    ) -> None:
+        """Record a criterion. ``code`` and the ``runs`` that broke it count only if it is not met."""
 
 
 class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -65,10 +71,12 @@ class Judgement(msgspec.Struct):
     """names of the conditions, without figures, so that they stay the same from one execution to the next"""
     codes: list[int] = []
     """for each line, the exit code that its criterion alone would cause"""
+    runs: list[list[str]] = []
+    """for each line, the directories of the runs that broke its criterion"""
 
     @property
     def conclusion(self) -> Conclusion:
-        return conclude(self.code, self.lines, self.codes)
+        return conclude(self.code, self.lines, self.codes, self.runs)
 
 
 def judge(
@@ -99,14 +107,17 @@ def judge(
             0, short.invalid - sum(e.group == SHORT and e.verdict == "invalid" for e in sound)
         )
         total.unknown += short.unknown
+        total.runs += max(0, short.runs - sum(e.group == SHORT for e in sound))
     lines: list[str] = []
     names: list[str] = []
     codes: list[int] = []
+    blamed: list[list[str]] = []
 
-    def demand(met: bool, name: str, text: str, code: int) -> None:
+    def demand(met: bool, name: str, text: str, code: int, runs: Iterable[Entry | Recurrence] = ()) -> None:
         names.append(name)  # a JUnit test case's name: CI servers track it, so it stays when ``text`` changes
         lines.append(f"{MET if met else NOT_MET}{text}")
         codes.append(OK if met else code)
+        blamed.append([] if met else [run.folder for run in runs])
 
     broken = sum(e.failed for e in (*entries, *baseline))
     if broken:
@@ -122,14 +133,10 @@ def judge(
         if entry.verdict != "valid" and not (entry.failed or entry.refused):
             what = f"{entry.system} {entry.workload}"
             text = f"{what} is {entry.verdict} without faults"
-            demand(False, f"without faults {what}", text, VERDICT_CODES[entry.verdict])
+            demand(False, f"without faults {what}", text, VERDICT_CODES[entry.verdict], [entry])
     any_short = short is not None and short.runs > 0
     if sound or any_short:
-        for name, count, most, code in (
-            ("invalid runs", total.invalid, gate.invalid, INVALID),
-            ("unknown runs", total.unknown, gate.unknown, UNKNOWN),
-        ):
-            demand(count <= most, name, f"{name}: {count} (maximum {most})", code)
+        _check_verdicts(gate, total, sound, demand)
     if sound:
         _check_limits(gate, total, sound, demand)
     unmeasured = _unmeasured(gate, total, sound, is_partial=is_partial) if entries else {}
@@ -142,9 +149,9 @@ def judge(
         )
     counted = [one for one in known if one.counts and one.state != "new"]
     if counted:
-        again = sum(one.state == "again" for one in counted)
-        text = f"known failures that recurred: {again} (maximum {gate.invalid})"
-        demand(again <= gate.invalid, "known failures that show again", text, INVALID)
+        again = [one for one in counted if one.state == "again"]
+        text = f"known failures that recurred: {len(again)} (maximum {gate.invalid})"
+        demand(len(again) <= gate.invalid, "known failures that show again", text, INVALID, again)
     if others := sum(one.counts for one in known if one.state == "new" and one.name):
         text = f"other failures in the runs that tried known ones: {others} (maximum {gate.invalid})"
         demand(others <= gate.invalid, "other failures beside known ones", text, INVALID)
@@ -156,17 +163,29 @@ def judge(
         demand(False, "something ran", "no runs were executed", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
-    return Judgement(code == OK, lines, code, names, codes)
+    return Judgement(code == OK, lines, code, names, codes, blamed)
+
+
+def _check_verdicts(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
+    for verdict, count, most, code in (
+        ("invalid", total.invalid, gate.invalid, INVALID),
+        ("unknown", total.unknown, gate.unknown, UNKNOWN),
+    ):
+        name = f"{verdict} runs"
+        runs = [
+            entry for entry in entries if entry.verdict == verdict and not (entry.failed or entry.refused)
+        ]
+        demand(count <= most, name, f"{name}: {count} of {total.runs:,} (maximum {most})", code, runs)
 
 
 def _check_limits(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
     """Check the limits that the runs have measured."""
-    _check_totals(gate, total, demand)
+    _check_totals(gate, total, entries, demand)
     _check_outages(gate, entries, demand)
     _check_convergence(gate, total, entries, demand)
     if all(entry.leader_changes is None for entry in entries):
         gate = msgspec.structs.replace(gate, max_leader_changes=None)
-    _check_leader_changes(gate, [entry.leader_changes or 0 for entry in entries], demand)
+    _check_leader_changes(gate, entries, demand)
     if gate.identify_byzantine:
         _check_identified(entries, demand)
 
@@ -212,7 +231,13 @@ def _check_outages(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> Non
         return
     if (most := gate.max_outage_fraction) is not None:
         name = "largest fraction of a run without service"
-        demand(max(shares) <= most, name, f"{name}: {max(shares):.3f} (maximum {most:g})", INVALID)
+        demand(
+            max(shares) <= most,
+            name,
+            f"{name}: {max(shares):.3f} (maximum {most:g})",
+            INVALID,
+            (e for e in entries if (e.outage_fraction or 0) > most),
+        )
     elif (least := gate.min_ok_fraction) is not None:
         name = "fraction of the time with service"
         served = 1 - fmean(shares)
@@ -226,6 +251,7 @@ def _check_outages(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> Non
             name,
             f"{name}: {served:.3f} (minimum {least:g}, from min_ok_fraction){hint}",
             UNKNOWN,
+            (e for e in entries if 1 - (e.outage_fraction or 0) < least),
         )
 
 
@@ -233,32 +259,46 @@ def _byzantine_runs(entries: Sequence[Entry]) -> list[Entry]:
     return [entry for entry in entries if any(name.startswith("byzantine:") for name in entry.shapes)]
 
 
-def _check_leader_changes(gate: Gate, changes: Sequence[int], demand: _Demand) -> None:
+def _check_leader_changes(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> None:
     """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
+    changes = [entry.leader_changes or 0 for entry in entries]
     least, most = gate.min_leader_changes, gate.max_leader_changes
     if least is not None:
         text = f"lowest number of leader changes in any run: {min(changes)} (at least {least} required)"
-        demand(min(changes) >= least, "fewest leader changes in a run", text, UNKNOWN)
+        demand(
+            min(changes) >= least,
+            "fewest leader changes in a run",
+            text,
+            UNKNOWN,
+            (e for e in entries if (e.leader_changes or 0) < least),
+        )
     if most is not None:
         text = f"highest number of leader changes in any run: {max(changes)} (at most {most} allowed)"
-        demand(max(changes) <= most, "most leader changes in a run", text, INVALID)
+        demand(
+            max(changes) <= most,
+            "most leader changes in a run",
+            text,
+            INVALID,
+            (e for e in entries if (e.leader_changes or 0) > most),
+        )
 
 
 def _check_identified(entries: Sequence[Entry], demand: _Demand) -> None:
     """Check that each run with Byzantine faults has proof against all of its Byzantine nodes, and no others."""
     if runs := _byzantine_runs(entries):
-        proved = sum(bool(e.identified) and e.identified == e.byzantine for e in runs)
+        missed = [e for e in runs if not e.identified or e.identified != e.byzantine]
         name = "runs that identified every Byzantine node"
-        demand(proved == len(runs), name, f"{name}: {proved} of {len(runs)}", UNKNOWN)
+        demand(not missed, name, f"{name}: {len(runs) - len(missed)} of {len(runs)}", UNKNOWN, missed)
 
 
-def _check_totals(gate: Gate, total: Figures, demand: _Demand) -> None:
+def _check_totals(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
     if gate.min_ok_fraction is not None:
         demand(
             total.ok_fraction >= gate.min_ok_fraction,
             "operations that succeeded",
             f"fraction of operations that succeeded: {total.ok_fraction:.3f} (minimum {gate.min_ok_fraction:g})",
             UNKNOWN,
+            (e for e in entries if e.ok < gate.min_ok_fraction * e.operations),
         )
     if gate.max_recovery_s is not None and total.max_recovery_s is not None:
         demand(
@@ -266,6 +306,7 @@ def _check_totals(gate: Gate, total: Figures, demand: _Demand) -> None:
             "longest recovery",
             f"longest recovery: {total.max_recovery_s:.3f} s (maximum {gate.max_recovery_s:g} s)",
             INVALID,
+            (e for e in entries if (e.max_recovery_s or 0) > gate.max_recovery_s),
         )
     wanted = (
         gate.min_effective
@@ -280,6 +321,7 @@ def _check_totals(gate: Gate, total: Figures, demand: _Demand) -> None:
             f"fraction of {family} faults that took effect: "
             f"{'none injected' if rate is None else f'{rate:.3f}'} (minimum {wanted[family]:g})",
             UNKNOWN,
+            (e for e in entries if family in e.bite and e.bite[family].ineffective),
         )
 
 
@@ -291,8 +333,16 @@ def _check_convergence(gate: Gate, total: Figures, entries: Sequence[Entry], dem
     if total.max_convergence_s is not None:
         name = "longest convergence"
         met = total.max_convergence_s <= most
-        demand(met, name, f"{name}: {total.max_convergence_s:.3f} s (maximum {most:g} s)", INVALID)
+        demand(
+            met,
+            name,
+            f"{name}: {total.max_convergence_s:.3f} s (maximum {most:g} s)",
+            INVALID,
+            (e for e in entries if (e.max_convergence_s or 0) > most),
+        )
     elif any(entry.compared for entry in entries):
-        late = sum("convergence:too-late" in entry.anomalies for entry in entries)
-        text = f"runs in which a read was more than {most:g} s out of date: {late} (maximum {gate.invalid})"
-        demand(late <= gate.invalid, "runs with reads that were too old", text, INVALID)
+        late = [entry for entry in entries if "convergence:too-late" in entry.anomalies]
+        text = (
+            f"runs in which a read was more than {most:g} s out of date: {len(late)} (maximum {gate.invalid})"
+        )
+        demand(len(late) <= gate.invalid, "runs with reads that were too old", text, INVALID, late)

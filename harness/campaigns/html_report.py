@@ -15,7 +15,6 @@ import msgspec
 from harness.campaigns import histograms
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.expected_bugs import Hunt
-from harness.campaigns.failure_rate import odds
 from harness.campaigns.fault_table import default_table, fault_table
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures
@@ -28,7 +27,7 @@ from harness.errors import UsageError
 from harness.report import assets, run_report
 from harness.storage.logs import read_templates
 from harness.storage.shrunk import FOLDER, SECOND
-from harness.storage.store import CAMPAIGN_FILE
+from harness.storage.store import CAMPAIGN_FILE, run_argument
 
 ROWS_MAX = 3000
 TREND_MAX = 200
@@ -40,6 +39,7 @@ class Row(msgspec.Struct):
     run: Entry
     link: str
     expected: bool
+    directory: Path
 
     @property
     def why(self) -> str:
@@ -56,7 +56,7 @@ class Row(msgspec.Struct):
     def command(self) -> str:
         """The command that makes the report of a valid run that has none, and otherwise repeats the run."""
         is_stored = self.run.kept and self.run.verdict == "valid" and not self.link
-        return self.run.replay.replace("replay", "report", 1) if is_stored else self.run.replay
+        return f"splitbrain {'report' if is_stored else 'replay'} {run_argument(self.directory)}"
 
 
 REWRITTEN_MAX = 5
@@ -81,7 +81,10 @@ def campaign_report(folder: Path) -> Path:
     _compare_logs(folder)
     runs, tried = state.runs, state.tried
     caught = {hunt.cell for hunt in state.hunts if hunt.caught}
-    rows = [_row(run, folder, caught) for run in runs]
+    conclusion = state.gate.conclusion(state.code)
+    blamed = {run for criterion in conclusion.unmet for run in criterion.runs}
+    rows = [_row(run, folder, expected=_expected(run, caught) and run.folder not in blamed) for run in runs]
+    baseline = [_row(run, folder, expected=_expected(run, caught)) for run in state.baseline]
     kept, dropped = _limit_rows(rows)
     short = tried.short if tried else None
     long = [run for run in runs if short is None or run.group != SHORT]
@@ -90,13 +93,13 @@ def campaign_report(folder: Path) -> Path:
         "campaign.html.j2",
         ("campaign.js",),
         state=state,
-        conclusion=state.gate.conclusion(state.code),
+        conclusion=conclusion,
         running=state.state == "running",
         tally=_tally(long, short),
         labels=LABELS,
         extent=_extent(figures(long), state.hunts, short),
-        fault_tables=list((fault_table(runs) or default_table(runs)).parts()),
-        by_directory={row.run.folder: row for row in rows},
+        fault_tables=list((fault_table(runs, conclusion) or default_table(runs, conclusion)).parts()),
+        by_directory={row.run.folder: row for row in (*rows, *baseline)},
         elections=histograms.elections(runs),
         fault_lengths=histograms.fault_lengths(runs),
         minimized=_minimized(runs, folder),
@@ -106,13 +109,11 @@ def campaign_report(folder: Path) -> Path:
         code=tried.code if tried else None,
         failures=_failures(runs, folder, short.failures if short is not None else {}),
         known=[(one.line, _link(folder, one.folder)) for one in state.known],
-        # A hunt's runs are neither alike nor independent, and a low rate would not mean that no defect exists.
-        often="" if tried else odds(long),
         cells=_cells(runs),
         tried=_coverage(tried) if tried else None,
         rows=kept,
         dropped=dropped,
-        baseline=[_row(run, folder, frozenset()) for run in state.baseline],
+        baseline=baseline,
         trend=state.trend[-TREND_MAX:],
         bars=bars([execution.counts for execution in state.trend]),
     )
@@ -175,8 +176,8 @@ def _link(folder: Path, directory: str) -> str:
     return f"{quote(directory)}/report.html" if has_report else ""
 
 
-def _row(run: Entry, folder: Path, caught: AbstractSet[int]) -> Row:
-    return Row(run, _link(folder, run.folder), _expected(run, caught))
+def _row(run: Entry, folder: Path, *, expected: bool) -> Row:
+    return Row(run, _link(folder, run.folder), expected, folder / run.folder)
 
 
 def _limit_rows(rows: list[Row]) -> tuple[list[Row], int]:
@@ -232,7 +233,7 @@ def _failures(runs: Sequence[Entry], folder: Path, short: dict[str, int]) -> lis
 def _minimized(runs: Sequence[Entry], folder: Path) -> list[Row]:
     """Return the expected failures that have been minimized, each with a link to the minimized run's report."""
     links = [(run, _link(folder, f"{run.folder}/{FOLDER}")) for run in runs if run.standing == "expected"]
-    return [Row(run, link, expected=True) for run, link in links if link]
+    return [Row(run, link, expected=True, directory=folder / run.folder) for run, link in links if link]
 
 
 def _coverage(tried: Tried) -> dict[str, Any]:

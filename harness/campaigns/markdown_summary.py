@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.campaigns.failure_rate import odds
+from harness.campaigns.conclusion import Conclusion
 from harness.campaigns.fault_table import Cell, fault_table
 from harness.campaigns.gate import Judgement
 from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures, warnings
@@ -52,9 +52,9 @@ def markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[s
     return [*lines, *(f"| {' | '.join(escaped(c) for c in row)} |" for row in rows), ""]
 
 
-def _fault_table(entries: Sequence[Entry]) -> list[str]:
+def _fault_table(entries: Sequence[Entry], conclusion: Conclusion) -> list[str]:
     """Return the table of systems by faults, if there is one. Its links are relative to the campaign's directory."""
-    table = fault_table(entries)
+    table = fault_table(entries, conclusion)
     if table is None:
         return []
 
@@ -159,12 +159,11 @@ def summary(
         lines += [f"Not met: {escaped(conclusion.reason)}", ""]
     totals = [
         f"{total.verdicts}; {total.operations:,} operations, of which {100 * total.ok_fraction:.1f} % succeeded.",
-        *([f"{said}."] if (said := odds(entries)) else []),
     ]
     if overview:
         totals = list(map(_item, overview))
     lines += [
-        *_fault_table(entries),
+        *_fault_table(entries, conclusion),
         *totals,
         *(
             [

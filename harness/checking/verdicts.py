@@ -70,6 +70,19 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
     """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
     if skipped := scope.unchecked(results):
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
+    yield from _notes(results, printed)
+
+
+def brief_caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
+    """Yield what weakens a valid verdict, without counts, remedies and the checks that do not apply to the run."""
+    if skipped := scope.unchecked(result for result in results if scope.is_about_responses(result.checker)):
+        yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
+    yield from _notes(results, printed)
+    yield from exemptions.summary(results)
+    yield from dict.fromkeys(f"tolerated: {one.what}" for result in results for one in result.tolerated)
+
+
+def _notes(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
     above = "\n".join([*printed, *scope.held(results).values()]).lower()
     for result in results:
         # The summary already has the remarks on the run itself, such as that it had no faults.

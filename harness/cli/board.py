@@ -13,7 +13,7 @@ from fleet.advice import advise as advised
 from fleet.cli import commands
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
-from harness.storage.store import write_atomic
+from harness.storage.store import create_root, write_atomic
 
 
 def register(app: typer.Typer) -> None:
@@ -66,7 +66,7 @@ def advise(
 
     content = campaign(answer)
     path = open_store(store).root / f"{content['name']}.yaml"
-    path.parent.mkdir(parents=True, exist_ok=True)
+    create_root(path.parent)
     write_atomic(path, msgspec.yaml.encode(content).decode())
     say()
     return run(path, store=store)

@@ -12,14 +12,14 @@ import typer
 
 from checkers import Record, create, merge
 from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.display import progress
+from harness.campaigns.display import CampaignProgress
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.checker_choice import checkers_of
 from harness.checking.histories import load as load_history
 from harness.cli.catalogue import columns
-from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
+from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.cli.run import check_plan
 from harness.errors import UsageError, nearest
 from nemeses.phrases import count
@@ -71,7 +71,7 @@ def bugs(
             else "bugs: no built-in campaign enables all of the requested bugs"
         )
     check_plan(planned, str(path))
-    runner = CampaignRunner(content, planned, str(path), open_store(store), progress(console(), planned))
+    runner = CampaignRunner(content, planned, str(path), open_store(store), CampaignProgress(planned))
     runner.open(resume=False)
     names = dict.fromkeys((run.spec.system, run.spec.bug or "") for run in planned)
     several = count(len(names), "planted bug")

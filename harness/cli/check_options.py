@@ -20,7 +20,7 @@ def register(app: typer.Typer) -> None:
 
 def check(
     history: Annotated[
-        Path, typer.Argument(help="History file, run directory, or `latest`.", metavar="HISTORY")
+        Path, typer.Argument(help="History file, run id or directory, or `latest`.", metavar="HISTORY")
     ],
     model: Annotated[
         str | None,
@@ -70,7 +70,7 @@ def check(
     ] = False,
     verbose: VerboseOption = False,
     store: Annotated[
-        Path | None, typer.Option(help="Directory in which `latest` is looked up.", metavar="DIR")
+        Path | None, typer.Option(help="Directory in which an id or `latest` is looked up.", metavar="DIR")
     ] = None,
 ) -> int:
     """Check a history and print the verdict. Returns the verdict's exit code."""

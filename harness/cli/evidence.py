@@ -27,7 +27,9 @@ def register(app: typer.Typer) -> None:
 
 
 def verify(
-    file: Annotated[Path, typer.Argument(help="A run's evidence.json file, or `latest`.", metavar="FILE")],
+    file: Annotated[
+        Path, typer.Argument(help="A run's evidence.json file, its id, or `latest`.", metavar="FILE")
+    ],
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print each cluster member that the file proves to be Byzantine, or the reason why the proof fails."""

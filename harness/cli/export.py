@@ -35,7 +35,7 @@ def register(app: typer.Typer) -> None:
 
 def export(
     history: Annotated[
-        Path, typer.Argument(help="History file, run directory, or `latest`.", metavar="HISTORY")
+        Path, typer.Argument(help="History file, run id or directory, or `latest`.", metavar="HISTORY")
     ],
     format: Annotated[  # noqa: A002
         str | None, typer.Option(help=f"Output format: {', '.join(FORMATS)}.", metavar="NAME")

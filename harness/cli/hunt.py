@@ -14,21 +14,31 @@ from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.shrink_failures import Minimized, OnProgress
+from harness.cli.campaign_output import (
+    caveats,
+    next_command,
+    say_failure,
+    say_known,
+    say_refused,
+    say_unexplained,
+)
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
     JobsOption,
     NoShrinkOption,
     StoreOption,
+    VerboseOption,
     console,
+    detail,
     open_store,
     say,
     say_if_uncompiled,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
-from harness.cli.run import say_known, say_refused
 from harness.cli.run_flags import stated_fields, with_flags
-from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, say_shrunk
+from harness.cli.run_output import say_lines, say_report
+from harness.cli.shrink import progress_reporter
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, nearest
 from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
@@ -37,7 +47,7 @@ from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
 from harness.storage.store import slug
-from nemeses.phrases import count
+from splitbrain_io.console import is_verbose
 
 HELP = {
     "nodes": "Number of nodes (default: random for each run).",
@@ -56,7 +66,7 @@ OUTCOMES = {
     USAGE: "inconclusive: at least one run could not start",
     FAILED: "inconclusive: at least one run did not finish because of an internal error",
 }
-"""exit code -> the start of the hunt's last line"""
+"""exit code -> the start of the line with the hunt's result"""
 
 
 def register(app: typer.Typer) -> None:
@@ -64,7 +74,7 @@ def register(app: typer.Typer) -> None:
 
 
 def outcome_line(code: int, *, unconfirmed: bool = False) -> str:
-    """Return the start of the hunt's last line. It does not say that nothing failed if a failure is unconfirmed."""
+    """Return the hunt's result in words. It does not say that nothing failed if a failure is unconfirmed."""
     if code == UNKNOWN and unconfirmed:
         return "inconclusive: a failure was neither confirmed nor cleared"
     return OUTCOMES[code]
@@ -87,21 +97,21 @@ class _Printer(HuntObserver):
     def searching(self, _directory: Path, scheduler: Scheduler) -> None:
         say(f"seed {self._seed}; again: {self._command}")
         if scheduler.real_base is not None:
-            say(scheduler.clusters.in_words())
+            detail(scheduler.clusters.in_words())
         else:
             say_if_uncompiled()
 
     def shrinking(self, time_s: float) -> None:
-        say_shrinking(time_s)
+        detail(f"shrinking failed runs for up to {time_s:.0f} s")
 
     def shrinking_one(self) -> AbstractContextManager[OnProgress]:
         return progress_reporter()
 
     def shrunk(self, failure: Minimized) -> None:
-        say_shrunk(failure)
+        say_failure(failure)
 
     def not_shrunk(self, failure: Minimized) -> None:
-        say_failure(failure.run, failure.directory)
+        say_failure(failure)
 
 
 def _command(request: HuntRequest, fields: Fields) -> str:
@@ -117,25 +127,31 @@ def _command(request: HuntRequest, fields: Fields) -> str:
     return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
-def _say_result(result: HuntResult, *, verbose: bool) -> None:
-    """Write the hunt's report, and print its totals and its last line. Coverage would bury a failure's summary."""
+def _say_result(result: HuntResult) -> None:
+    """Write the hunt's report, and print its caveats and its result."""
     runs = result.state.runs
     page = campaign_report(result.directory)
     tried = result.tried
-    totals = replace(tried, first_pass=None)  # the last line has that
-    is_brief = result.judgement.code == INVALID and not verbose
-    for line in (
-        display.verdict_lines(runs, totals, together=False) if is_brief else display.lines(runs, totals)
-    ):
-        say(line)
+    code = result.judgement.code
+    if is_verbose():
+        say_lines(display.lines(runs, replace(tried, first_pass=None)))  # the result has that
+    else:
+        say_lines(display.doubts(tried), "yellow")
+        if code != INVALID:  # what was left untested says nothing about a failure
+            say_lines(display.gaps(tried), "yellow")
+            say_lines(caveats(runs, tried.by_workload, is_hunt=True), "yellow")
+            say(f"coverage: {display.coverage(tried)}")
     say_known(result.state, result.directory)
+    say_unexplained(result.state, result.directory)
     say_refused(result.state, "hunt")
-    outcome = outcome_line(result.judgement.code, unconfirmed=bool(tried.unconfirmed))
+    outcome = outcome_line(code, unconfirmed=bool(tried.unconfirmed))
+    outcome += f" ({display.totals(runs, tried.short)})"
     if tried.first_pass is not None:
         outcome = f"{outcome}, but {tried.first_pass.summary}"
     if result.interrupted:
-        outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
-    say(f"{outcome}; report: {page}", STYLES[result.judgement.conclusion.verdict])
+        outcome = f"interrupted; {outcome}"
+    say(outcome, STYLES[result.judgement.conclusion.verdict])
+    say_report(page, next_command(result.state, result.directory, result.failures))
 
 
 def hunt(
@@ -182,9 +198,7 @@ def hunt(
             help="Set a field of all runs, such as `transport=tcp`; repeatable.", metavar="NAME=VALUE"
         ),
     ] = None,
-    verbose: Annotated[
-        bool, typer.Option("--verbose", "-v", help="Print what was and was not tested even after a failure.")
-    ] = False,
+    _verbose: VerboseOption = False,
     **given: Any,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
@@ -218,5 +232,5 @@ def hunt(
         shrink=not no_shrink,
     )
     result = orchestration.hunt(request, open_store(store), _Printer(base.seed, _command(request, fields)))
-    _say_result(result, verbose=verbose)
+    _say_result(result)
     return result.judgement.code

@@ -18,13 +18,16 @@ from harness.cli.common import (
     StoreOption,
     VerboseOption,
     checker_lines,
+    detail,
     open_store,
     say,
 )
 from harness.cli.run_flags import one_of_envs
+from harness.cli.run_output import say_lines, say_report
 from harness.diagnosis import message_flow
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import findings
+from harness.diagnosis.run_summary import main_reason
 from harness.errors import FAILED, VERDICT_CODES, UsageError
 from harness.planning.spec import SECOND, EnvName
 from harness.report import run_report
@@ -39,7 +42,8 @@ from harness.running.replay import (
 from harness.running.replay import replay as again
 from harness.storage import run_reader
 from harness.storage.messages_file import REPLY, REQUEST
-from harness.storage.store import RUN_FILE, Store
+from harness.storage.run_ids import run_id
+from harness.storage.store import RUN_FILE, Store, short_path
 
 TIMES_MAX = 1000
 
@@ -49,7 +53,7 @@ def register(app: typer.Typer) -> None:
 
 
 def replay(
-    run: Annotated[str, typer.Argument(help="Run directory, or `latest`.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Run id or directory, or `latest`.", metavar="RUN")],
     env: Annotated[
         str | None,
         typer.Option(
@@ -119,7 +123,7 @@ def replay(
         raise UsageError(
             "replay: --messages shows the original run and cannot be combined with --env or --times"
         )
-    say(f"seed {spec.seed}: {folder}")
+    say(f"seed {spec.seed}: {short_path(folder)}")
     _say_which_code(spec.version, changed_files(made_by))
     with in_original_directory(made_by):
         if messages:
@@ -129,21 +133,34 @@ def replay(
         if times > 1:
             return _count_verdicts(folder, where, place, times, verbose=verbose)
         result = again(folder, where, place)
-    say(f"verdict: recorded {result.recorded or 'none'}, replayed {result.replayed}", STYLES[result.replayed])
-    if result.found and not simulated:
-        say(result.found)
     _say_checkers(result.results, verbose=verbose)
-    if not simulated:
-        return _say_real(result)
-    if result.identical:
-        for name, value in result.sums.items():
-            if value:
-                say(f"identical: {name} (SHA-256 {value})")
-        if result.restored:
-            say(f"restored: {', '.join(result.restored)}")
-            say(f"report: {run_report(folder)}")
-        return VERDICT_CODES[result.replayed]
-    return _report_divergence(result)
+    return _say_simulated(result, folder) if simulated else _say_real(result)
+
+
+def _say_verdict(result: Replayed) -> None:
+    say(f"verdict: recorded {result.recorded or 'none'}, replayed {result.replayed}", STYLES[result.replayed])
+    if reason := main_reason(result.results, result.replayed):
+        say_lines([reason], "bold")
+
+
+def _say_simulated(result: Replayed, folder: Path) -> int:
+    """Say whether a simulation repeated its record, and return the exit code."""
+    if not result.identical:  # the stored report shows another run
+        code = _report_divergence(result)
+        _say_verdict(result)
+        return code
+    sums = {name: value for name, value in result.sums.items() if value}
+    for name, value in sums.items():
+        detail(f"{name} has the SHA-256 {value}")
+    say(f"identical: {', '.join(sums)}")
+    page = folder / "report.html"
+    if result.restored:
+        detail(f"restored: {', '.join(result.restored)}")
+        run_report(folder)
+    _say_verdict(result)
+    if page.is_file():
+        say_report(short_path(page))
+    return VERDICT_CODES[result.replayed]
 
 
 def _say_real(result: Replayed) -> int:
@@ -158,7 +175,9 @@ def _say_real(result: Replayed) -> int:
     how = {"sim": "in simulation", "vm": "in the guest"}.get(
         result.spec.env, f"in real time ({result.spec.env})"
     )
-    say(f"replayed the fault schedule {how}: {result.folder}")
+    say(f"replayed the fault schedule {how}")
+    _say_verdict(result)
+    say_report(short_path(Path(result.folder, "report.html")))
     return VERDICT_CODES[result.replayed]
 
 
@@ -202,8 +221,8 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, ve
     record_steps(folder)  # earlier releases stored only the messages
     found = [one for one in found if clients or one.kind not in (REQUEST, REPLY)]
     say("\n".join(message_flow.lines(message_flow.with_faults(found, findings(case, [])), fold=fold)))
-    say(f"verdict: {case.verdict}")
     _say_checkers(case.results, verbose=verbose)
+    say(f"verdict: {case.verdict}")
     say(f"report: {run_report(folder)}")
     return VERDICT_CODES[case.verdict]
 
@@ -216,8 +235,9 @@ def _count_verdicts(folder: Path, store: Store, env: EnvName | None, times: int,
         result = again(folder, store, env, 0 if is_exact else number)
         is_exact = bool(result.identical)  # else a guest would only repeat its first replay
         verdicts[result.replayed] += 1
-        text = f"{number:>4}  {result.replayed}" + (f"  {result.found}" if result.found else "")
-        say(f"{text}\n      {result.folder}", STYLES[result.replayed])
+        reason = main_reason(result.results, result.replayed)
+        text = f"{number:>4}  {result.replayed:<7}  run {run_id(Path(result.folder))}  {reason}"
+        say_lines([text.rstrip()], STYLES[result.replayed])
         if result.identical is not None:
             guest_replay.say_comparison(result)
         _say_checkers(result.results, verbose=verbose)

@@ -9,7 +9,7 @@ import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
-from harness.storage.store import RUN_FILE
+from harness.storage.store import RUN_FILE, run_argument
 
 
 def register(app: typer.Typer) -> None:
@@ -18,7 +18,7 @@ def register(app: typer.Typer) -> None:
 
 def report(
     folder: Annotated[
-        str, typer.Argument(help="Run or campaign directory, or `latest`.", metavar="RUN|CAMPAIGN")
+        str, typer.Argument(help="Id or directory of a run or campaign, or `latest`.", metavar="RUN|CAMPAIGN")
     ],
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
@@ -32,7 +32,8 @@ def report(
         return 0
     if not (found / "history.jsonl").is_file():
         raise UsageError(
-            f"{found}: the history was deleted because the run passed; restore it with: splitbrain replay {found}"
+            f"{found}: the history was deleted because the run passed; "
+            f"restore it with: splitbrain replay {run_argument(found)}"
         )
     say(str(run_report(found)))
     return 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import sysconfig
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
@@ -13,16 +14,24 @@ import typer
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.campaigns.conclusion import verdict_of
-from harness.campaigns.display import COLOURS, progress, show_table
-from harness.campaigns.failure_rate import odds
+from harness.campaigns.display import COLOURS, CampaignProgress, show_results, show_table
 from harness.campaigns.fault_table import fault_table
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import by_workload, warnings
-from harness.campaigns.known_failures import of_systems, remember, tries
+from harness.campaigns.journal_entry import Figures, by_workload, warnings
+from harness.campaigns.known_failures import first_of_each_kind, of_systems, remember, tries
 from harness.campaigns.markdown_summary import bite_text, relocated
 from harness.campaigns.runner import CampaignRunner, State
+from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.workload_totals import caveat_lines, workload_lines
+from harness.cli.campaign_output import (
+    caveats,
+    next_command,
+    say_failure,
+    say_known,
+    say_refused,
+    say_unexplained,
+)
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
@@ -31,15 +40,17 @@ from harness.cli.common import (
     NoShrinkOption,
     StoreOption,
     SummaryOption,
+    VerboseOption,
     console,
+    detail,
     open_store,
     say,
-    say_error,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run_flags import one_of_envs
-from harness.cli.shrink import say_failures, shrink_failures
-from harness.errors import UsageError, as_usage_error, one_line
+from harness.cli.run_output import say_lines, say_report
+from harness.cli.shrink import progress_reporter
+from harness.errors import INVALID, UsageError, as_usage_error
 from harness.planning.flags import Argument, arguments, command_line
 from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
@@ -47,6 +58,7 @@ from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.store import utc_now, write_atomic
 from nemeses.phrases import count
+from splitbrain_io.console import is_verbose
 from splitbrain_io.errors import check_output
 
 
@@ -83,6 +95,7 @@ def run(
     resume: Annotated[bool, typer.Option("--resume", help="Resume an interrupted campaign.")] = False,
     no_shrink: NoShrinkOption = False,
     clusters: ClustersOption = None,
+    _verbose: VerboseOption = False,
 ) -> int:
     """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
     if seeds is not None and seed is not None:
@@ -101,13 +114,13 @@ def run(
     place = place_of(dask, jobs)
     where = open_store(store)
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
-    runner = CampaignRunner(content, planned, str(campaign), where, progress(console(), planned), known)
+    runner = CampaignRunner(content, planned, str(campaign), where, CampaignProgress(planned), known)
     resumed = runner.open(resume=resume)
     size = _size(len(planned), len(runner.baseline_runs), len(tries(known)))
     command = rerun_command(campaign, overrides, store)
     say(f"{content.name}: {_seeds(planned)}, {size}; again: {command}")
     if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
-        say(slow)
+        detail(slow)
     if resumed:
         say(f"resuming {runner.folder}: {count(len(runner.entries), 'run is', 'runs are')} done")
     elif resume:
@@ -119,18 +132,34 @@ def run(
         say(f"report of the runs so far: {campaign_report(runner.folder)}")
         say(f"to continue: {command} --resume")
         raise
+    failures = []
     try:
-        if no_shrink:
-            say_failures(runner.folder, runner.state.runs)
-        else:
-            shrink_failures(runner.folder, runner.state.runs, processes, clusters=runner.clusters.limit)
+        for failure in _failures(runner, processes, shrink=not no_shrink):
+            say_failure(failure)
+            failures.append(failure)
     finally:  # all runs are done, so Ctrl-C skips only the shrinking
         remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
         page = campaign_report(runner.folder)
         _copy_results(runner.folder, junit, summary)
+        say_refused(runner.state, campaign)
         say_outcome(runner.state, judgement, page)
-    say_refused(runner.state, campaign)
+        say_report(page, next_command(runner.state, runner.folder, failures))
     return judgement.code
+
+
+def _failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> Iterator[Minimized]:
+    """Return the first failed run of each kind, minimized if ``shrink`` is set."""
+    kinds = first_of_each_kind(runner.state.runs)
+    if not shrink:
+        return (Minimized(run, runner.folder / run.folder) for run in kinds)
+    return minimized(
+        runner.folder,
+        kinds,
+        CAMPAIGN_S,
+        jobs=jobs,
+        clusters=runner.clusters.limit,
+        progress=progress_reporter,
+    )
 
 
 def _copy_results(directory: Path, junit: Path | None, summary: Path | None) -> None:
@@ -155,14 +184,39 @@ def slow_python() -> str:
 
 
 def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
+    """Print a campaign's table and caveats, and then its result with the criterion that decided it."""
+    conclusion = judgement.conclusion
+    if table := fault_table(state.runs, conclusion):
+        (show_table if is_verbose() else show_results)(console(), table, page.parent)
+    say_known(state, page.parent)
+    say_unexplained(state, page.parent)
+    if is_verbose():
+        _say_details(state, judgement)
+    else:
+        if judgement.code != INVALID:  # what was left untested says nothing about a failure
+            say_lines(caveats(state.runs, by_workload(state.runs)), "yellow")
+        for criterion in conclusion.unmet[1:]:
+            say(f"not met: {criterion.text}", COLOURS[criterion.verdict])
+    reason = conclusion.unmet[0].text if conclusion.unmet else _extent(state.figures)
+    say(f"{conclusion.word} - {reason}", STYLES[conclusion.verdict])
+
+
+def _extent(total: Figures) -> str:
+    """Say how much a campaign has tested."""
+    parts = [
+        f"{count(total.runs, 'run')}: {total.counts.brief}",
+        f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok",
+    ]
+    effective = sum(faults.effective for faults in total.bite.values())
+    if injected := effective + sum(faults.ineffective for faults in total.bite.values()):
+        parts.append(f"{effective:,} of {count(injected, 'fault')} took effect")
+    return "; ".join(parts)
+
+
+def _say_details(state: State, judgement: Judgement) -> None:
     """Print a campaign's totals, those of its previous execution, and the result of each pass criterion."""
-    if table := fault_table(state.runs):
-        show_table(console(), table, page.parent)
     total = state.figures
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
-    if often := odds(state.runs):
-        say(often)
-    say_known(state, page.parent)
     if total.bite:
         say(f"faults that took effect: {bite_text(total)}")
     if len(state.trend) > 1:
@@ -175,26 +229,6 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
         say(line, "yellow")
     for line, code in zip(judgement.lines, judgement.codes, strict=False):
         say(f"  {line}", COLOURS[verdict_of(code)])
-    conclusion = judgement.conclusion
-    result = conclusion.word if judgement.passed else f"{conclusion.word} - {conclusion.reason}"
-    say(f"{result}; report: {page}", STYLES[conclusion.verdict])
-
-
-def say_known(state: State, folder: Path) -> None:
-    """Print which failures of earlier campaigns recurred or disappeared, and which failures are new."""
-    for one in state.known:
-        where = f": {folder / one.folder}" if one.folder else ""
-        say(f"  {one.line}{where}", {"again": "red", "new": "red", "gone": "green"}.get(one.state))
-
-
-def say_refused(state: State, source: Path | str) -> None:
-    """Print an error if any runs could not start: the reason for the first, and the number of others."""
-    not_started = [entry for entry in (*state.baseline, *state.runs) if entry.refused]
-    if not_started:
-        first = not_started[0]
-        where = f"{first.group}, seed {first.seed}".removeprefix(", ")
-        others = f", and {len(not_started) - 1} more" if len(not_started) > 1 else ""
-        say_error(one_line(f"{source}: {where}: {first.why}{others}"))
 
 
 def check_plan(planned: list[Planned], source: str) -> None:

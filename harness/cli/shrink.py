@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Annotated
@@ -13,14 +13,13 @@ from typing import Annotated
 import typer
 
 from harness.campaigns.cluster_pool import clusters_for
-from harness.campaigns.journal_entry import Entry
-from harness.campaigns.known_failures import first_of_each_kind
 from harness.campaigns.runner import read_journal
-from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.time_left import left_text
 from harness.cli import guest_replay
-from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, status_line
+from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, status_line
 from harness.cli.replay import run_folder
+from harness.cli.run_output import command_for, say_lines, say_report
+from harness.diagnosis.brief import Room, brief
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.rounds import rounds_of
@@ -30,12 +29,15 @@ from harness.running.replay import in_original_directory, load_spec
 from harness.shrinking.experiments import experiment
 from harness.shrinking.inspection import record_steps
 from harness.shrinking.regression import FILE
-from harness.shrinking.search import as_played, shrunk_directory
+from harness.shrinking.search import as_played
 from harness.shrinking.search import shrink as make_small
-from harness.storage.shrunk import FOLDER, SECOND, Shrunk
+from harness.storage.shrunk import FOLDER, Shrunk
 from harness.storage.steps_file import STEPS_FILE
+from harness.storage.store import short_path
 from nemeses.phrases import count
+from splitbrain_io.console import is_verbose
 
+ROOM = Room(lines=10)
 REAL_MINUTES = 5.0
 CLOSING_S = 8.0
 """the time that is left for closing real clusters and writing the reports"""
@@ -46,7 +48,7 @@ def register(app: typer.Typer) -> None:
 
 
 def shrink(
-    run: Annotated[str, typer.Argument(help="Directory of a failed run, or `latest`.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Id or directory of a failed run, or `latest`.", metavar="RUN")],
     jobs: Annotated[
         int | None,
         typer.Option(
@@ -62,14 +64,15 @@ def shrink(
             min=0.01, max=10_000, help="Time limit (default: 5 on real clusters, else none).", metavar="N"
         ),
     ] = None,
+    _verbose: VerboseOption = False,
 ) -> int:
     """Minimize a failed run. Save the result and a regression test in the run's ``shrunk/`` subfolder."""
     began, where = time.monotonic(), open_store(store)
-    folder = run_folder(where.find(run), where)
+    folder = short_path(run_folder(where.find(run), where))
     whole, made_by = load_spec(folder)
     minutes = minutes or (math.inf if whole.simulated else REAL_MINUTES)
     if not whole.simulated:
-        say(f"shrinking {size(as_played(whole, folder))} on real clusters, for up to {minutes:g} min")
+        detail(f"shrinking {size(as_played(whole, folder))} on real clusters, for up to {minutes:g} min")
     absolute, until = folder.absolute(), began + minutes * 60 - (0.0 if whole.simulated else CLOSING_S)
     journal = read_journal(folder.resolve().parent.parent)[1]
     use = next((entry.use for entry in journal if Path(entry.folder).name == folder.resolve().name), None)
@@ -83,107 +86,45 @@ def shrink(
         )
     hint = "" if outcome.complete or minutes == math.inf else "; more --minutes may help"
     tried = f"{count(outcome.tried, 'run')} tried{hint}"
-    _say_others(outcome, folder)
+    say_doubts(outcome, folder)
     if smallest is None:
-        say(f"found no smaller run that reproduces {outcome.sign} ({tried})")
-        _say_reruns(outcome, whole)
+        say(
+            f"found no smaller run that reproduces {outcome.sign} ({tried}){reruns(outcome, whole)}",
+            "bold yellow",
+        )
         return VERDICT_CODES["unknown"]
     smallest = folder / smallest.relative_to(absolute)
     spec, _ = load_spec(smallest)
-    say(f"{outcome.sign} still occurs with {size(spec)} ({tried})")
-    _say_reruns(outcome, spec)
     if spec.env == "vm":
         with in_original_directory(made_by):
             guest_replay.say_turning_point(absolute / smallest.relative_to(folder), until)
     run_report(folder)
-    _say_diagnosis(folder)
-    say(f"again: splitbrain replay {smallest}")
+    say_diagnosis(folder, ROOM)
     say(f"test: {smallest / FILE}")
-    say(f"report: {smallest / 'report.html'}")
+    say(f"{outcome.sign} still occurs with {size(spec)} ({tried}){reruns(outcome, spec)}", "bold")
+    say_report(smallest / "report.html", command_for("replay", smallest))
     return 0
 
 
-def shrink_failures(
-    folder: Path, runs: Sequence[Entry], jobs: int, time_s: float = CAMPAIGN_S, *, clusters: int | None = 1
-) -> None:
-    """Minimize the first failing run of each kind in a campaign, dividing the budget ``time_s`` among them.
-
-    ``clusters`` is the number of real clusters at once; None: as many as the machine has room for.
-    """
-    kinds = first_of_each_kind(runs)
-    if kinds:
-        say_shrinking(time_s)
-    for failure in minimized(folder, kinds, time_s, jobs=jobs, clusters=clusters, progress=progress_reporter):
-        say_shrunk(failure)
-
-
-def say_shrinking(time_s: float) -> None:
-    say(f"shrinking failed runs for up to {time_s:.0f} s")
-
-
-def say_shrunk(failure: Minimized) -> None:
-    """Print what shrinking made of a campaign's failure, and its diagnosis."""
-    run = failure.run
-    is_second = _is_second(run, failure.directory)
-    if failure.smallest is None or failure.outcome is None:
-        advice = "See" if is_second else "To keep trying, run: splitbrain shrink"
-        say(
-            f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. {advice} {failure.directory}"
-        )
-    else:
-        page = run_report(failure.smallest if is_second else failure.directory)
-        spec, _ = load_spec(failure.smallest)
-        say(f"{failure.outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
-        _say_reruns(failure.outcome, spec)
-    _say_failure_of(run, failure.directory)
-    if failure.outcome is not None:
-        _say_others(failure.outcome, failure.directory)
-
-
-def say_failures(folder: Path, runs: Sequence[Entry]) -> None:
-    """Print the diagnosis of the first failure of each kind in a campaign, without shrinking it."""
-    for run in first_of_each_kind(runs):
-        say_failure(run, folder / run.folder)
-
-
-def say_failure(run: Entry, directory: Path) -> None:
-    say(f"{run.sign} (seed {run.seed}): {directory / 'report.html'}")
-    _say_failure_of(run, directory)
-
-
-def _is_second(run: Entry, directory: Path) -> bool:
-    with suppress(UsageError):  # the run's files may have been deleted
-        return any(shrunk_directory(directory, failure).name == SECOND for failure in run.identities)
-    return False
-
-
-def _say_failure_of(run: Entry, directory: Path) -> None:
-    """Explain the failure that an entry names. A run's diagnosis is that of its worst one."""
-    if _is_second(run, directory):
-        say(f"  A second failure of this run: {run.failures[0]}")
-    else:
-        _say_diagnosis(directory)
-
-
-def _say_others(outcome: Shrunk, directory: Path) -> None:
-    for other in outcome.others:
-        say(f"shrinking met another failure, {other.description}: {run_report(directory / other.directory)}")
-
-
-def _say_diagnosis(run: Path) -> None:
+def say_diagnosis(run: Path, room: Room) -> None:
+    """Complete the report of a failed run, and print its anomaly with the proof."""
     with suppress(UsageError):  # the run's files may have been deleted before the campaign was resumed
         has_new_steps = not (run / FOLDER / STEPS_FILE).is_file() and record_steps(run)
         if experiment(run) or has_new_steps:
             run_report(run)
-        for line in run_headline(run):
-            say(f"  {line}")
+        if is_verbose():
+            say_lines(run_headline(run, verbose=True))
+            return
+        told = brief(run, room)
+        say_lines([told.reason], "bold")
+        say_lines(told.proof)
+        say_lines(told.caveats, "yellow")
 
 
-def _say_reruns(outcome: Shrunk, spec: RunSpec) -> None:
-    if outcome.reruns:
-        say(f"the failure recurred in {outcome.recurred} of {count(outcome.reruns, 'rerun')}")
-    elif outcome.repeats > 1 and spec.env != "vm":
-        say("there was no time to measure how often the failure recurs")
+def say_doubts(outcome: Shrunk, directory: Path) -> None:
+    """Print the other failures that shrinking met, and whether the machine may have caused this one."""
+    for other in outcome.others:
+        say(f"shrinking met another failure, {other.description}: {run_report(directory / other.directory)}")
     if outcome.starved:
         say(
             "warning: the machine was overloaded, which can cause such an anomaly; confirm it with replay",
@@ -191,13 +132,26 @@ def _say_reruns(outcome: Shrunk, spec: RunSpec) -> None:
         )
 
 
+def reruns(outcome: Shrunk, spec: RunSpec) -> str:
+    """Say how often a failure recurs, as the end of a line; "" if its run repeats exactly."""
+    if outcome.reruns:
+        return f"; recurred in {outcome.recurred} of {count(outcome.reruns, 'rerun')}"
+    return "; no time for reruns" if outcome.repeats > 1 and spec.env != "vm" else ""
+
+
 def size(spec: RunSpec) -> str:
     """Describe the size of a run: ``2 faults, 3 operations, 5 nodes``. A real one also has its length."""
-    operations = f"{count(len(spec.operations), 'operation')}, " if spec.operations else ""
+    parts = [count(len(spec.faults), "fault")]
     if (rounds := rounds_of(spec)) is not None and rounds.steps is not None:
-        operations += f"{count(len(rounds.steps), 'step')}, "
-    length = "" if spec.simulated else f", {spec.time_limit:.1f} s"
-    return f"{count(len(spec.faults), 'fault')}, {operations}{count(spec.nodes, 'node')}{length}"
+        others = len(spec.faults) - 1  # the script is stored as a fault, but its steps need not inject any
+        parts = [count(others, "fault")] if others else []
+        parts.append(count(len(rounds.steps), "scripted step"))
+    if spec.operations:
+        parts.append(count(len(spec.operations), "operation"))
+    parts.append(count(spec.nodes, "node"))
+    if not spec.simulated:
+        parts.append(f"{spec.time_limit:.1f} s")
+    return ", ".join(parts)
 
 
 @contextmanager
@@ -207,6 +161,6 @@ def progress_reporter(until: float = math.inf) -> Iterator[Callable[[RunSpec, in
 
         def report(spec: RunSpec, tried: int) -> None:
             left = f"; at most {left_text(until - time.monotonic())}" if until < math.inf else ""
-            show(f"still fails with {size(spec)}; {count(tried, 'run')} tried{left}")
+            show(f"shrinking: still fails with {size(spec)}; {count(tried, 'run')} tried{left}")
 
         yield report

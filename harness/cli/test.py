@@ -16,14 +16,14 @@ from harness.cli.common import (
     ImageOption,
     StoreOption,
     VerboseOption,
+    detail,
     open_store,
     say,
-    say_results,
     status_line,
 )
 from harness.cli.latest import file_or_latest
 from harness.cli.run_flags import stated_fields, with_flags
-from harness.diagnosis.console import LINES_MAX, run_headline
+from harness.cli.run_output import command_for, say_report, say_run
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.fields import EXACT, TEST, Fields, resolve, split_names
 from harness.planning.flags import FLAGS, parse_pairs
@@ -49,7 +49,7 @@ def one_run(
     schedule: Annotated[
         Path | None,
         typer.Option(
-            help="Inject the faults listed in this file, such as a run's schedule.yaml, or those of `latest`.",
+            help="Inject the faults in this file, such as a schedule.yaml, or those of a run id or `latest`.",
             metavar="FILE",
         ),
     ] = None,
@@ -58,7 +58,7 @@ def one_run(
         str | None, typer.Option(help="Name of the run's directory in the store.", metavar="NAME")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
-    verbose: VerboseOption = False,
+    _verbose: VerboseOption = False,
     field: Annotated[
         list[str] | None,
         typer.Option(
@@ -89,7 +89,7 @@ def one_run(
         if is_idle:
             raise UsageError(f"test: {flag} requires {partner}")
     spec.name = slug(name or str(fields.get("name") or _default_name(spec, fields)))
-    return make_run(spec, store, verbose=verbose)
+    return make_run(spec, store)
 
 
 def _fault_names(texts: list[str]) -> list[str] | None:
@@ -104,7 +104,7 @@ def _default_name(spec: RunSpec, fields: Fields) -> str:
     return "-".join(part for part in (system, spec.bug, workload) if part)
 
 
-def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
+def make_run(spec: RunSpec, store: Path) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
     warn_of_unused([spec], planned.sut)
@@ -115,9 +115,9 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     steps_max()
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
-    say(f"seed {spec.seed}; again: splitbrain replay {folder}")
+    say(f"seed {spec.seed}; again: {command_for('replay', folder)}")
     if is_extended:
-        say(
+        detail(
             f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
         )
     with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
@@ -126,28 +126,25 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
             experiment(folder)
             record_steps(folder)
         run_report(folder)
-    remarks = list(_remarks(outcome.summary))
-    summary = run_headline(folder, verbose=verbose)
-    if outcome.verdict == "invalid" and not verbose:
-        summary = summary[: LINES_MAX - is_extended]
-        remarks = remarks[: LINES_MAX - is_extended - len(summary)]
-    for remark in remarks:
-        say(remark)
-    say_results(outcome.verdict, outcome.results, summary, verbose=verbose)
-    say(f"report: {folder / 'report.html'}")
-    if outcome.verdict == "invalid":
-        say(f"to minimize this failure: splitbrain shrink {folder}")
+    for line in _details(outcome.summary):
+        detail(line)
+    say_run(folder, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
+    say_report(folder / "report.html", command_for("shrink", folder) if outcome.verdict == "invalid" else "")
     return VERDICT_CODES[outcome.verdict]
 
 
 def _remarks(summary: Mapping[str, Any]) -> Iterator[str]:
     """Yield what was unusual about the execution of a run."""
-    if stop := summary.get("stopped"):
-        yield f"stopped at op {stop['op']}: {stop['checker']} detected a violation"
     if late := summary.get("late_s"):
         yield f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond"
     if finished := summary["world"].get("one_shot"):
         yield f"{', '.join(finished)} finished with status 0; to plan no faults there, use {jobs.option(finished)}"
+
+
+def _details(summary: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what explains the extent of a run without weakening its verdict."""
+    if stop := summary.get("stopped"):
+        yield f"stopped at op {stop['op']}: {stop['checker']} detected a violation"
     if skipped := summary.get("skipped"):
         yield f"not checked, because the system does not promise it: {', '.join(skipped)}"
 

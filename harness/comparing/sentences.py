@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from harness.campaigns.failure_rate import said
 from harness.comparing.comparison import Answer, Comparison
 from harness.comparing.metrics import METRICS
 from nemeses.phrases import count, listing
@@ -101,7 +100,7 @@ def outcome(answer: Answer) -> str:
         where = f"worst in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
         return f"{where}a difference this large occurs by chance once in {_rounded(1 / answer.chance)} comparisons"
     if answer.outcome == "same" and answer.unit == "runs":
-        return f"no difference{''.join(said(round(answer.second), answer.runs[1]).partition(': ')[1:])}"
+        return "no difference"
     if answer.outcome == "same":
         return f"no difference beyond {100 * answer.tolerance:g} %"
     if answer.more is None:

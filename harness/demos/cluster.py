@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.campaign import Campaign, Group, Overrides, load, plan, ready
-from harness.campaigns.display import PlainProgress, run_line, show_table, surprising
+from harness.campaigns.display import CampaignProgress, run_line, show_table, surprising
 from harness.campaigns.fault_table import fault_table
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import Entry
@@ -110,8 +110,11 @@ def _without_diagrams() -> Iterator[None]:
         del os.environ[STEPS_VARIABLE]
 
 
-class _Progress(PlainProgress):
+class _Progress(CampaignProgress):
     """Prints a short line for each run. It shows no total, because the search for the bug ends at its first find."""
+
+    def waiting(self) -> None:
+        self._show(f"running: {', '.join(self._under_way)}")
 
     def finished(self, entry: Entry, remaining: int) -> None:
         del remaining

@@ -82,8 +82,6 @@ def _replayed(experiments: Experiments) -> str:
         sentences.append("So the old version has it even without an upgrade.")
     if untested and sentences:
         sentences.append(f"There was no time to replay it without the {_types(untested)}.")
-    if tested:
-        sentences.append("A fault may matter only for the timing.")
     return " ".join(sentences)
 
 
@@ -146,15 +144,24 @@ def _malformed_request(case: Case, worst: Incident) -> str:
     )
 
 
+def _byzantine_nodes(faults: Sequence[Fault]) -> list[str]:
+    return sorted({node for fault in faults if HONESTY in fault.takes for node in fault.targets})
+
+
+def exceeds_tolerance(case: Case, faults: Sequence[Fault]) -> bool:
+    """Return whether more nodes were made Byzantine than the system is known to tolerate."""
+    return len(_byzantine_nodes(faults)) > (case.tolerance or 0)
+
+
 def byzantine(case: Case, faults: Sequence[Fault]) -> str:
     """Name the nodes that were made Byzantine, and compare their number with the tolerance; "" if there are none."""
-    nodes = sorted({node for fault in faults if HONESTY in fault.takes for node in fault.targets})
+    nodes = _byzantine_nodes(faults)
     if not nodes:
         return ""
     named = f"{prose.listing(nodes, 12)} {were(nodes)} Byzantine"
     if case.tolerance is None:
         return f"{named}. The run does not record how many such nodes the system tolerates."
     limit = f"this cluster of {len(case.nodes)} tolerates {case.tolerance or 'none'}"
-    if len(nodes) > case.tolerance:
+    if exceeds_tolerance(case, faults):
         return f"{named}. That exceeds the tolerance: {limit}, so its guarantees need not hold."
     return f"{named}. That is within the tolerance: {limit}."

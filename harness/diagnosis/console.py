@@ -19,7 +19,7 @@ from harness.storage import run_reader
 from nemeses.phrases import were
 
 LINES_MAX = 10
-"""the length of a failure's summary. A command adds up to five lines, such as the seed and the report's path"""
+"""the length of a failure's summary in a test's message"""
 
 
 def run_headline(folder_: Path, *, verbose: bool = False) -> list[str]:
@@ -37,7 +37,7 @@ def history_headline(history: History, results: Sequence[Result], trace: Path | 
 def _lines(case: Case, warnings: list[str], *, verbose: bool) -> list[str]:
     smallest = of_smallest(case)
     case, found = smallest or (case, findings(case, []))
-    missed = _missed_targets(found.faults) if case.roles.leader is not None else []
+    missed = missed_targets(found.faults) if case.roles.leader is not None else []
     if case.verdict != "invalid":
         # What a run left untested limits a pass. It says nothing about a failure.
         untested = [f"warning: {result.why}" for result in warned(case.results)]
@@ -58,7 +58,7 @@ def _passed(case: Case, found: Findings) -> list[str]:
     return [judged(case, found.faults), *([] if case.is_led else _failover(found))]
 
 
-def _missed_targets(faults: Sequence[Fault]) -> list[str]:
+def missed_targets(faults: Sequence[Fault]) -> list[str]:
     """Warn of faults that did not hit the node they were aimed at, with one line for each reason."""
     missed: dict[str, list[str]] = {}
     for fault in faults:

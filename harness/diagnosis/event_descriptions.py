@@ -46,12 +46,12 @@ def invariant_reason(event: TraceEvent, length: int) -> str:
     rule = re.match(r"((?:[A-Z][a-z]*)+)(?<!Error)(?<!Exception): (?=\S)", why)
     if rule is None or rule[1].istitle() or rule[1].isupper():
         return prose.cut(why, length)
-    return f"{prose.cut(why[rule.end() :], length)} (named {rule[1]} in the source)"
+    return f"{prose.cut(why[rule.end() :], length)} (rule `{rule[1]}`)"
 
 
 def invariant_words(name: str) -> str:
     """Refer to an invariant so that its identifier reads as one."""
-    return f"the invariant check named {name} in the source"
+    return f"the invariant `{name}`"
 
 
 def client_words(name: str) -> str:
@@ -82,8 +82,8 @@ def _appended(data: dict[str, Any]) -> str:
 def _role(data: dict[str, Any]) -> str:
     if data["role"] == "unknown":
         return "stopped reporting its role"
-    more = (f" in {name} {v}" for name, v in data.items() if name != "role" and (name, v) != ("term", 0))
-    return f"became {data['role']}{''.join(more)}"
+    more = (f"{name} {v}" for name, v in data.items() if name != "role" and (name, v) != ("term", 0))
+    return " in ".join(filter(None, (f"became {data['role']}", ", ".join(more))))
 
 
 def _started(data: dict[str, Any]) -> str:

@@ -81,6 +81,8 @@ def operation_words(operation: Operation) -> str:
     result = operation.complete.value
     if invoke.f == "committed" and (offsets := prose.offsets({} if result is None else result)):
         return f"{request}{on_node(operation)} returned {offsets}"
+    if invoke.f == "acquire" and type(result) is int and result != invoke.value:
+        return f"{request}{on_node(operation)} succeeded with token {result}"
     if invoke.f in READS or result not in (None, invoke.value):
         return f"{request}{on_node(operation)} returned {prose.plain(result)}"
     return f"{node or 'the system'} acknowledged {request}"

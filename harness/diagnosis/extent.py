@@ -16,17 +16,29 @@ KINDS_MAX = 3
 WHY_MAX = 200
 
 
-def describe_anomalies(case: Case, incidents: Sequence[Incident], name: str) -> list[str]:
-    """Return a clause for each type of anomaly, the worst first. The summary calls the worst one ``name``."""
+def describe_anomalies(
+    case: Case, incidents: Sequence[Incident], name: str, shown: Incident | None = None
+) -> list[str]:
+    """Return a clause for each type of anomaly, the worst first, and count the types that have no room.
+
+    The summary calls the worst one ``name``, and describes the anomaly ``shown`` elsewhere.
+    """
     firsts: dict[tuple[str, ...], Incident] = {}
     for incident in incidents:
         firsts.setdefault(incident.identity, incident)
     worst, *others = firsts.values()
-    lead = _describe_extent(case, worst, is_named=bool(name))
-    rest = [_describe_extent(case, one, is_named=False) for one in others]
-    descriptions = list(dict.fromkeys([lead, *rest]))
-    more = len(descriptions) - KINDS_MAX
-    return descriptions[:KINDS_MAX] + ([prose.count(more, "more anomaly type")] if more > 0 else [])
+    clauses = [_describe_extent(case, worst, is_named=bool(name))]
+    described = [worst] if shown is None else [worst, shown]
+    for one in others:
+        if shown is not None and one.identity == shown.identity:
+            continue
+        clause = _describe_extent(case, one, is_named=False)
+        if clause not in clauses and len(clauses) < KINDS_MAX:
+            clauses.append(clause)
+        if clause in clauses:
+            described.append(one)
+    more = {(one.checker, one.type) for one in others} - {(one.checker, one.type) for one in described}
+    return clauses + ([prose.count(len(more), "more anomaly type")] if more else [])
 
 
 def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.event_descriptions import invariant_reason, invariant_words
+from harness.diagnosis.event_descriptions import invariant_reason
 from harness.diagnosis.events import Event, at_moment
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.story import input_of_step
@@ -28,10 +28,10 @@ def violation_event(case: Case, incident: Incident) -> Event:
     step = incident.events[-1]
     when = f"at {prose.seconds(step.time)} s"
     if name := incident.facts.invariant:
-        why = invariant_reason(step, prose.QUOTE_MAX)
-        sentences = [why, f"{invariant_words(name)} failed after a step of {step.node} {when}"]
+        what, why = f"`{name}` on {step.node}", invariant_reason(step, prose.QUOTE_MAX)
     else:
-        sentences = [f"{incident.type}, {when}", incident.quote or incident.meaning]
+        what, why = f"`{incident.type}`", incident.quote or incident.meaning
+    sentences = [f"{what} {when}: {why}" if why else f"{what} {when}"]
     sentences += [f"in that step, {event.text}" for event in input_of_step(case, step)]
     text = " ".join(prose.sentence(one, case.nodes) for one in sentences if one)
     return at_moment(step.time, prose.for_summary(text), step.node, event=step.index)

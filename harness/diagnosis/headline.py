@@ -104,16 +104,15 @@ class Headline(msgspec.Struct, kw_only=True):
     def rows(self) -> list[tuple[str, str]]:
         """Return the labels and texts that follow the events, the most important first."""
         rows = [
+            ("Byzantine", self.byzantine),  # with too many such nodes, the failure is no defect
             ("Details", self.details),
             ("Assumption", self.assumption),
-            ("Cause", f"{self.byzantine} {self.cause}".strip()),
+            ("Cause", self.cause),
             ("Log", self.logged),
             ("Also", " ".join(self.also)),
             ("Faults", self.unlisted),
             ("Planted bug", self.planted),
         ]
-        if self.byzantine:  # with too many such nodes, the failure is no defect
-            rows.sort(key=lambda row: row[0] != "Cause")
         return [(label, text) for label, text in rows if text]
 
     def lines(self) -> list[str]:
@@ -134,8 +133,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     worst = found.incidents[0]
     name = worst.title
     first = first_violation(found.incidents)
-    others = [one for one in found.incidents[1:] if first is None or one.identity != first.identity]
-    broken = [prose.for_summary(text) for text in describe_anomalies(case, [worst, *others], name)]
+    broken = [prose.for_summary(text) for text in describe_anomalies(case, found.incidents, name, first)]
     told = story(case, found)
     details = prose.cut(prose.for_summary(told.details), DETAILS_MAX)
     assumption = worst.facts.assumption

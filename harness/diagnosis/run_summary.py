@@ -35,6 +35,14 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
     return ""
 
 
+def main_reason(results: Sequence[Result], verdict: Verdict) -> str:
+    """Like ``why``, but without the proof if the type of the worst anomaly has a description."""
+    for result, worst in worst_first(results)[:1]:
+        if damage := declared.meaning(declared.anomaly_type(result, worst.type), worst):
+            return f"{result.checker}: {damage}"
+    return why(results, verdict)
+
+
 def warned(results: Sequence[Result]) -> list[Result]:
     """Return the results that warn of an untested failover, little service or concurrency, or a slow recovery."""
     return [result for result in results if result.why and result.verdict != "invalid" and _warns(result)]

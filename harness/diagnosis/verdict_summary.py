@@ -55,14 +55,17 @@ def _unknown(results: Sequence[Result]) -> str:
     return "; ".join(reasons[:3]) + f"; and {len(reasons) - 3} more reasons" * (len(reasons) > 3) + "."
 
 
+def correctness_checkers(case: Case) -> list[str]:
+    """List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``."""
+    names = [result.checker for result in case.results if not scope.was_idle(result)]
+    general = [r.checker for r in case.results if registry.checker_of(r).topic is not Topic.CORRECTNESS]
+    return [name for name in names if name not in (*general, "harness")] or names
+
+
 def judged(case: Case, faults: Sequence[Fault]) -> str:
     """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
     ok = case.operations.outcomes()["ok"]
-    # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
-    names = [result.checker for result in case.results if not scope.was_idle(result)]
-    general = [r.checker for r in case.results if registry.checker_of(r).topic is not Topic.CORRECTNESS]
-    named_checkers = [name for name in names if name not in (*general, "harness")] or names
-    checkers = prose.listing([labels.label(name) for name in named_checkers])
+    checkers = prose.listing([labels.label(name) for name in correctness_checkers(case)])
     operations_ = prose.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
     if checkers == "health" and len(case.operations):
@@ -84,10 +87,10 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = f"; {hidden} {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
     counted = f"{kinds.total()} of {prose.count(len(faults), 'fault')} took effect{named}{behind}"
-    return " ".join([f"{head}. {counted}.", *_reservations(faults)])
+    return " ".join([f"{head}. {counted}.", *reservations(faults)])
 
 
-def _reservations(faults: Sequence[Fault]) -> Iterator[str]:
+def reservations(faults: Sequence[Fault]) -> Iterator[str]:
     """Yield a sentence about the faults that were not felt for a known reason, and one about unobservable ones."""
     if unfelt := [fault for fault in faults if fault.why_not_felt]:
         last = unfelt[-1]

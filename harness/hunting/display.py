@@ -5,31 +5,28 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
-from pathlib import PurePath
+from contextlib import ExitStack, contextmanager
 from textwrap import shorten
 from threading import Event, Thread
 
-from rich.console import Console, Group, RenderableType
-from rich.live import Live
-from rich.text import Text
+from rich.console import Console
 
-from harness.campaigns.display import COLOURS, run_line, surprising
+from harness.campaigns.display import announce
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
+from harness.campaigns.tally import Tally
 from harness.campaigns.workload_totals import caveat_lines, overall, workload_lines
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
-from harness.hunting.space import SearchSpace, tried
+from harness.hunting.space import SearchSpace
 from nemeses.phrases import count
-from splitbrain_io.printable import printable
+from splitbrain_io.console import detail
+from splitbrain_io.progress import status_line
 
-NEWS_S = 30.0
-"""seconds between two lines of progress where there is no terminal"""
-COUNTED_S = 0.5
-"""on a terminal, the counts of what the runs have tested are renewed after this many seconds"""
+RENEWED_S = 0.5
+"""seconds between two updates of the line of progress"""
 UNREACHED_MAX = 12
 """how many files with unreached code the console lists"""
 
@@ -39,11 +36,8 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
-    workloads = sum(runs > 0 for runs in reached.workloads.values())
-    shapes = sum(faults > 0 for faults in reached.shapes.values())
     counts = (
-        f"{workloads} of {len(reached.workloads)} workloads",
-        f"{shapes} of {len(reached.shapes)} fault variants took effect",
+        coverage(reached),
         *([count(reached.leader_changes, "leader change")] if reached.leader_changes else []),
         f"{total.operations + short.operations:,} operations ({overall(reached.by_workload).ok:,} ok)",
     )
@@ -55,7 +49,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         *workload_lines(reached.by_workload),
         *caveat_lines(reached.by_workload, is_hunt=True),
         *warnings(long),
-        *(f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()),
+        *_dropped(reached),
     ]
     if reached.unreached:
         summary += ["not tested by any run:", *(f"  {line}" for line in reached.unreached)]
@@ -75,12 +69,50 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
             f"{total.unknown + short.unknown:,} unknown"
         )
         counts = [both]
-    skipped = (f"skipped the workload {name}: {why}" for name, why in reached.skipped.items())
-    unconfirmed = (f"unconfirmed failure: {line}" for line in reached.unconfirmed)
     unfinished = [reached.first_pass.summary] if reached.first_pass else []
     late = {entry.sign for entry in entries if entry.is_liveness}
+    return [*counts, *_kinds(long, short, late), *doubts(reached), *_skipped(reached), *unfinished]
+
+
+def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:
+    """Count the long and short runs together, as in ``20 runs: 19 valid, 1 invalid``."""
+    tally = Tally() if short is None else Tally(short.valid, short.invalid, short.unknown)
+    for entry in entries:
+        if entry.group != SHORT:
+            tally.add(entry.standing)
+    return f"{count(tally.runs, 'run')}: {tally.brief}" if tally.runs else "no runs"
+
+
+def coverage(reached: Tried) -> str:
+    """Count the workloads and the fault variants that were tested."""
+    workloads = sum(runs > 0 for runs in reached.workloads.values())
+    shapes = sum(faults > 0 for faults in reached.shapes.values())
+    return (
+        f"{workloads} of {len(reached.workloads)} workloads, "
+        f"{shapes} of {len(reached.shapes)} fault variants took effect"
+    )
+
+
+def doubts(reached: Tried) -> list[str]:
+    """Return the lines that matter whatever the result: unconfirmed failures, and a lack of CPU."""
     starved = [reached.starvation.summary] if reached.starvation else []
-    return [*counts, *_kinds(long, short, late), *unconfirmed, *starved, *skipped, *unfinished]
+    return [*(f"unconfirmed failure: {line}" for line in reached.unconfirmed), *starved]
+
+
+def gaps(reached: Tried) -> list[str]:
+    """Say what the hunt could not test, with the commonest cause of unknown short runs."""
+    unknowns = reached.short.unknowns.values() if reached.short else ()
+    commonest = sorted(unknowns, key=lambda reason: -reason.runs)[:1]
+    undecided = [f"{count(one.runs, 'short run')} unknown, such as: {one.why}" for one in commonest]
+    return [*_skipped(reached), *_dropped(reached), *undecided]
+
+
+def _skipped(reached: Tried) -> list[str]:
+    return [f"skipped the workload {name}: {why}" for name, why in reached.skipped.items()]
+
+
+def _dropped(reached: Tried) -> list[str]:
+    return [f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:
@@ -118,21 +150,19 @@ def _code(code: CodeCoverage) -> list[str]:
 
 @contextmanager
 def preparing(console: Console) -> Iterator[Callable[[str], None]]:
-    """Yield a callback that shows the current step and time: live on a terminal, else every ``NEWS_S``."""
+    """Yield a callback that shows the current step and time in the line of progress."""
     began, step, over = time.monotonic(), "", Event()
-    status = console.status("preparing")
 
     def on_step(text: str) -> None:
         nonlocal step
         step = text
 
-    def show() -> None:
-        while not over.wait(COUNTED_S if console.is_terminal else NEWS_S):
-            line = Text(f"preparing for {time.monotonic() - began:.0f} s: {printable(step)}")
-            (status.update if console.is_terminal else console.print)(line)
+    def renew() -> None:
+        while not over.wait(RENEWED_S):
+            show(f"preparing for {time.monotonic() - began:.0f} s: {step}")
 
-    thread = Thread(target=show, daemon=True, name="splitbrain-preparing")
-    with status if console.is_terminal else nullcontext():
+    thread = Thread(target=renew, daemon=True, name="splitbrain-preparing")
+    with status_line("preparing", console) as show:
         thread.start()
         try:
             yield on_step
@@ -152,13 +182,9 @@ class HuntProgress:
         self._short = ShortRuns()
         self._printed: set[str] = set()
         self._under_way: list[str] = []
-        self._summary: list[str] = []
         self._refreshed_at = time.monotonic()
-        self._live = (
-            Live(console=console, refresh_per_second=2, transient=True, get_renderable=self._draw)
-            if console.is_terminal
-            else None
-        )
+        self._line = ExitStack()
+        self._show: Callable[[str], None] = lambda _: None
 
     def extend(self, seconds: float) -> None:
         self._until += seconds
@@ -166,8 +192,7 @@ class HuntProgress:
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
         del name, total
         self._entries = list(done)
-        if self._live is not None:
-            self._live.start()
+        self._show = self._line.enter_context(status_line(self._status(), self._console))
 
     def started(self, folder: str) -> None:
         self._under_way.append(folder)
@@ -178,7 +203,7 @@ class HuntProgress:
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]
         if text:
-            self._console.print(Text(printable(text)))
+            detail(text)
 
     def finished(self, entry: Entry, remaining: int) -> None:
         del remaining
@@ -187,8 +212,7 @@ class HuntProgress:
         kind = entry.sign or entry.why
         if (entry.verdict == "invalid" or entry.failed) and kind not in self._printed:
             self._printed.add(kind)
-            text = Text(run_line(entry), style=COLOURS[entry.verdict] if surprising(entry) else "")
-            (self._live.console if self._live is not None else self._console).print(text)
+            announce(entry, self._console)
         self._refresh()
 
     def counted(self, short: ShortRuns) -> None:
@@ -197,27 +221,15 @@ class HuntProgress:
         self._refresh()
 
     def _refresh(self) -> None:
-        every = COUNTED_S if self._live is not None else NEWS_S
-        if time.monotonic() - self._refreshed_at > every:
+        if time.monotonic() - self._refreshed_at > RENEWED_S:
             self._refreshed_at = time.monotonic()
-            self._summary = lines(self._entries, tried(self._space, self._entries, self._short))
-            if self._live is None:
-                verdicts = self._summary[: 2 if self._short.runs else 1]
-                running = [] if self._space.base.simulated else [f"{len(self._under_way)} running"]
-                self._console.print(Text("so far " + "; ".join([*verdicts, *running, self._left()])))
+            self._show(self._status())
 
     def end(self) -> None:
-        if self._live is not None:
-            self._live.stop()
+        self._line.close()
 
-    def _left(self) -> str:
+    def _status(self) -> str:
         minutes, seconds = divmod(max(0, int(self._until - time.monotonic())), 60)
-        return f"{minutes}:{seconds:02} left"
-
-    def _draw(self) -> RenderableType:
-        runs = ", ".join(PurePath(folder).name for folder in self._under_way)
-        return Group(
-            Text(f"hunting {self._space.base.name}, {self._left()}", style="bold"),
-            Text(f"running: {runs}", style="dim"),
-            *(Text(line) for line in self._summary),
-        )
+        running = "" if self._space.base.simulated else f"; {len(self._under_way)} running"
+        so_far = totals(self._entries, self._short)
+        return f"hunting {self._space.base.name}: so far {so_far}{running}; {minutes}:{seconds:02} left"

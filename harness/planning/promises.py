@@ -285,10 +285,7 @@ def _with_hint(failure: Result, hint: str) -> Result:
 def _hint(failure: Result, assumed: Collection[str], chosen: Collection[str]) -> str:
     demanding = (one.name for one in map(_described, chosen) if one.requires.level)
     if "consistency" in assumed and failure.checker in demanding:
-        return (
-            "if the system promises less than the assumed consistency level, state that with "
-            "Promises(consistency=...) or --promise consistency=..."
-        )
+        return "if the system promises less, state that with Promises(consistency=...) or --promise consistency=..."
     may_be_stale = failure.checker == "pn-counter" or any(one.type == "stale" for one in failure.anomalies)
     if may_be_stale and "fresh_reads" in assumed:
         return (

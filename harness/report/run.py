@@ -28,7 +28,7 @@ from harness.storage.provenance import CHECKER_OPTIONS, local_objects, recorded_
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
-from harness.storage.store import CAMPAIGN_FILE, RUN_FILE
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, run_argument
 from harness.user_input import decode
 from nemeses.phrases import mapping
 
@@ -131,7 +131,7 @@ def _replay_command(run: Run, folder: Path) -> str:
     """
     spec = _spec_of(run)
     if spec is None or not local_objects(spec):
-        return f"splitbrain replay {shlex.quote(shown_path(folder))}"
+        return f"splitbrain replay {run_argument(Path(shown_path(folder)))}"
     test = recorded_test(run.made_by)
     return "" if test is None else test.command(shown_path(test.file))
 

@@ -10,6 +10,7 @@ import pytest
 
 from pytest_splitbrain import PACKAGES
 from tests.docs import pages
+from tests.golden import screen_lines
 from tests.sample_size import sized
 
 
@@ -26,6 +27,8 @@ def test_the_campaign_of_the_readme(tmp_path, call):
     done = call("run", "three.yaml", "--jobs", "1")
     assert done.code == 0
     pages.check_output("../README.md", done.out)
+    shown = pages.OUTPUT.findall(pages.text("../README.md"))[0]
+    assert screen_lines(shown) == screen_lines(done.out) <= 12
 
 
 @pytest.mark.nightly

@@ -21,7 +21,9 @@ BESIDE_CODE = [page for name in (*PACKAGES, "examples") for page in sorted((ROOT
 
 COMMAND = re.compile(r"(?:^ *(?:\$ )?|`)splitbrain ([a-z][^`#|;\n]*)", re.MULTILINE)
 QUOTED = re.compile(r"""'[^']*'|"[^"]*\"""")
-COMMIT = re.compile(r"(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b")
+COMMIT = re.compile(
+    r"(?<!run )(?<!replay )(?<!shrink )(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b"
+)
 HARDWARE = re.compile(r"load average|EPYC|x86-64 cores")
 
 
@@ -79,7 +81,8 @@ def test_each_version_begins_with_a_summary_and_its_upgrade_steps():
 
 
 def test_the_readme_is_short():
-    assert len(pages.text("../README.md").splitlines()) < 130
+    without_outputs = re.sub(r"(?s)```(output|text)\n.*?```\n", "", pages.text("../README.md"))
+    assert len(without_outputs.splitlines()) < 125
 
 
 def test_the_hand_written_reference_pages_are_short():

@@ -134,9 +134,8 @@ class _Process:
             f"the node used a certificate of {proof.kind}s where it needed {kind}s ({name_of(proof)})"
         )
         assert len(signers) >= self.quorum, (
-            f"the node acted as if it had a quorum of {self.quorum}, but had received that vote from {len(signers)} "
-            f"of the {len(proof.signatures)} nodes in its certificate ({name_of(proof)}, valid round "
-            f"{proof.valid_round})"
+            f"the node acted as if it had a quorum of {self.quorum}, but had received only {len(signers)} "
+            f"matching votes from the signers of its certificate ({name_of(proof)}, valid round {proof.valid_round})"
         )
 
     def _speak(self, said: Statement) -> None:

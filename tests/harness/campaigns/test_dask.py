@@ -55,7 +55,9 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
     failed = next(entry for entry in away.runs if entry.verdict == "invalid")
     folder = (Path("store") / "c" / "latest").resolve() / failed.folder
     assert f"splitbrain replay {folder.relative_to(Path.cwd())}" in (folder / "report.html").read_text()
-    assert call("replay", str(folder)).out.count("identical: ") == 3
+    assert (
+        call("replay", str(folder)).out.count("\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n") == 1
+    )
     assert call("run", "c.yaml", "--no-shrink", "--jobs", "1").code == 0
     sums = [
         [(e.number, e.verdict, e.history_sha256, e.trace_sha256) for e in s.runs] for s in (away, newest())
@@ -75,7 +77,7 @@ def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any)
         "--dask",
         cluster.scheduler_address,
     )
-    hunted = call("hunt", "--nodes", "3", *flags)
+    hunted = call("hunt", "--nodes", "3", "-v", *flags)
     assert hunted.code == 0, hunted
     assert "6 short runs: " in hunted.out
     assert "of the protocol's" in hunted.out

@@ -14,6 +14,7 @@ from harness.campaigns.journal_entry import Bite
 from harness.campaigns.runner import read_state
 from harness.campaigns.time_left import TimeLeft
 from harness.cli.run import check_plan
+from harness.storage.run_ids import run_id
 from tests.command_line import refused
 from tests.harness.campaigns.entries import entry
 from tests.text import mentions
@@ -83,10 +84,12 @@ def test_short_faults_are_reported_and_latest_leads_to_a_run(call):
     directory = Path("store/latest")
     page = (directory / "report.html").read_text()
     for text in (out, page, (directory / "summary.md").read_text(), (directory / "junit.xml").read_text()):
-        assert mentions(text, "tested in 2 runs", "too short")
+        assert mentions(text, "in 2 runs", "too short")
     runs = read_state(directory).runs
     assert mentions(
-        page.partition("by-fault cards")[2].partition("</table>")[0], "seeds 1..2", runs[1].replay
+        page.partition("by-fault cards")[2].partition("</table>")[0],
+        "seeds 1..2",
+        f"replay {run_id(directory / runs[1].folder)}",
     )
     (lengths,) = histograms.fault_lengths(runs)
     assert (lengths.title, list(lengths.counts.values())) == ("kill", [0, 2, 0, 0, 0, 0])
@@ -98,7 +101,7 @@ def test_short_faults_are_reported_and_latest_leads_to_a_run(call):
     assert call("export", "latest", "--format", "edn").out.startswith("{")
     assert mentions(call("evidence", "verify", "latest").err, "no evidence.json")
     refused(call("check", "latest", "--store", "empty"), "no runs")
-    assert "1 kill" in call("test", "--schedule", "latest", "--time-limit", "1", "--rate", "20").out
+    assert "1 kill" in call("test", "-v", "--schedule", "latest", "--time-limit", "1", "--rate", "20").out
 
 
 def test_any_campaign_has_a_table_of_systems_by_faults():

@@ -123,7 +123,7 @@ def test_a_cluster_that_is_mostly_paused_is_remarked(call: Call, gate: str, time
     Path("c.yaml").write_text(PAUSED.format(gate=gate, timeout=timeout))
     called = call("run", "c.yaml", "--jobs", "1", "--seeds", "1", "--no-shrink")
     assert called.code == code, called
-    assert mentions(called.out, "warning", "no request was served")
+    assert mentions(called.out, *(["without service"] if code == 1 else ["warning", "no request was served"]))
 
 
 def test_limits_that_nothing_measured_are_named(call: Call) -> None:

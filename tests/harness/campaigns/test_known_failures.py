@@ -14,6 +14,7 @@ from checkers.result import Verdict
 from harness.campaigns import known_failures as known
 from harness.campaigns.runner import State, read_state
 from harness.planning.spec import RunSpec
+from harness.storage.run_ids import run_id
 from harness.storage.store import Store
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install
@@ -50,7 +51,7 @@ def judged(
 
 def run(call: Call, text: str = CAMPAIGN, *flags: str) -> tuple[int, str, State]:
     Path("c.yaml").write_text(text)
-    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", *flags)
+    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", "-v", *flags)
     state = read_state((Path("store") / "c" / "latest").resolve())
     assert state is not None, called.err
     return called.code, called.out, state
@@ -65,7 +66,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     code, out, state = run(call)
     assert (code, states(state)) == (1, [("new", SIGN)])
     first = (Path("store") / "c" / "latest").resolve().relative_to(Path.cwd())
-    assert f"  new: {SIGN} (raft, register): {first}/runs/00002-raft-register-kill-2\n" in out
+    assert f"new: {SIGN} (raft, register): run {run_id(first / 'runs/00002-raft-register-kill-2')}\n" in out
 
     # other seeds: only the known run fails, and comes before all others
     other = CAMPAIGN.replace("start: 1", "start: 5")
@@ -75,7 +76,6 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     assert [fault.family for fault in made[0].faults] == ["kill"]
     assert (code, states(state), len(state.runs), state.figures.invalid) == (1, [("again", SIGN)], 3, 0)
     assert "NOT MET: known failures that recurred: 1 (maximum 0)" in out
-    assert mentions(out, "0 of 3 failed", "64 %")
 
     judged(monkeypatch, lambda _: "valid")
     code, out, state = run(call, other)

@@ -40,10 +40,10 @@ def test_the_failing_build_is_named(call: Call) -> None:
         "defaults: {env: process, workload: echo, nodes: 1, time_limit: 0.3, quiet: 0.1, recovery_s: 0.5}\n"
     )
     command = ("run", "c.yaml", "--no-shrink", "--jobs", "1", "--summary", "s.md", "--junit", "j.xml")
-    assert "(two/node, echo)" in call(*command).out
+    assert "(two/node, echo, seed 1)" in call(*command).out
     for file in ("s.md", "j.xml"):
         assert mentions(Path(file).read_text(), "one/node", "two/node")
     build("one", "{'echo': 0}")
-    lines = call(*command).out.splitlines()
+    lines = call(*command, "-v").out.splitlines()
     assert any(mentions(line, "new:", "one/node") for line in lines)
     assert any(mentions(line, "recurred", "two/node") for line in lines)

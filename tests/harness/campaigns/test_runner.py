@@ -30,7 +30,7 @@ def newest() -> Path:
 
 def run(call: Call, text: str = CAMPAIGN, *flags: str) -> tuple[int, str]:
     Path("c.yaml").write_text(text)
-    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", *flags)
+    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", "-v", *flags)
     return called.code, called.out + called.err
 
 
@@ -89,6 +89,7 @@ def test_exit_codes(call: Call, monkeypatch: pytest.MonkeyPatch, verdicts: list[
 @pytest.mark.nightly
 def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.campaigns.jobs.PATIENCE_S", 0.05)  # a worker process takes longer to start
+    monkeypatch.setattr("splitbrain_io.progress.PROGRESS_INTERVAL_S", 0)
     Path("c.yaml").write_text(
         "name: c\nbaseline: false\ndefaults: {time_limit: 1, rate: 30}\nseeds: {start: 1, count: 2}\n"
     )
@@ -296,7 +297,7 @@ def test_an_interruption_of_shrinking_leaves_the_results(call: Call, monkeypatch
         raise KeyboardInterrupt
 
     install(monkeypatch, lambda _: "valid")
-    monkeypatch.setattr("harness.cli.run.shrink_failures", interrupt)
+    monkeypatch.setattr("harness.cli.run.minimized", interrupt)
     Path("c.yaml").write_text(CAMPAIGN)
     called = call("run", "c.yaml", "--jobs", "1", "--junit", "j.xml")
     assert called.code == 130

@@ -31,7 +31,7 @@ OUTAGE = ("progress", "slow-recovery")
 
 def run(call: Call, text: str, *flags: str) -> tuple[int, str, State]:
     Path("c.yaml").write_text(text)
-    called = call("run", "c.yaml", "--no-shrink", *flags)
+    called = call("run", "c.yaml", "--no-shrink", "-v", *flags)
     state = read_state(Path("store/c/latest").resolve())
     assert state is not None, called
     return called.code, called.out, state

@@ -11,8 +11,9 @@ from harness.campaigns.display import run_line
 from harness.campaigns.gate import Judgement
 from harness.campaigns.journal_entry import figures
 from harness.campaigns.markdown_summary import summary
+from harness.campaigns.shrink_failures import Minimized
+from harness.cli.campaign_output import say_failure
 from harness.cli.run import say_outcome, slow_python
-from harness.cli.shrink import say_failures
 from splitbrain_io.printable import printable
 from tests.harness.campaigns.entries import entry
 from tests.harness.report import synthetic
@@ -32,7 +33,11 @@ def test_a_failure_has_its_whole_explanation_and_every_kind_of_anomaly():
 
 def test_a_warning_of_valid_runs_is_shown_once(capsys):
     runs = [entry(n, why=f"takeover: none took less than {n} ms") for n in (1, 2)] + [entry(3)]
-    say_outcome(SimpleNamespace(figures=figures(runs), runs=runs, known=[], trend=[]), PASSED, Path("page"))
+    say_outcome(
+        SimpleNamespace(figures=figures(runs), runs=runs, known=[], baseline=[], trend=[]),
+        PASSED,
+        Path("page"),
+    )
     for text in (capsys.readouterr().out, summary("c", runs, [], [], PASSED)):
         assert text.count("warning") == 1
         assert mentions(text, "2 valid runs", "runs/1", "takeover: none took")
@@ -40,7 +45,7 @@ def test_a_warning_of_valid_runs_is_shown_once(capsys):
 
 def test_a_failure_that_is_not_shrunk_is_diagnosed(tmp_path, capsys):
     synthetic.make(tmp_path, "linearizability")
-    say_failures(tmp_path, [entry(verdict="invalid", folder=".")])
+    say_failure(Minimized(entry(verdict="invalid"), tmp_path))
     assert mentions(capsys.readouterr().out, "n2 (leader)")
 
 

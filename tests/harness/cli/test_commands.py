@@ -58,7 +58,7 @@ def test_an_unknown_run(call: Call) -> None:
     called = call("test", "--seed", "3", "--time-limit", "1", "--rate", "10", "--op-timeout", "0.000001")
     assert called.code == 2, called
     assert "verdict: unknown" in called.out
-    assert "unknown stats: " in called.out
+    assert "stats checker" in called.out
 
 
 def test_a_seed_is_drawn_and_said(call: Call) -> None:

@@ -107,4 +107,4 @@ def test_a_real_run_reports_what_it_measured(call, monkeypatch, is_starved):
     called = call(
         "test", "--env", "process", "--nodes", "1", "--time-limit", "0.5", "--quiet", "0", "--rate", "20"
     )
-    assert ("starved" in called.out.partition("verdict:")[2].splitlines()[1]) is is_starved
+    assert ("starved" in called.out.partition("verdict:")[0]) is is_starved

@@ -126,7 +126,7 @@ def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
         Path("c.yaml").write_text(text)
         called = call("run", "c.yaml", *flags)
         # without a run made, what is accepted ends as incomplete
-        accepted = called.code == 255 and "NOT MET" in called.out and not called.err
+        accepted = called.code == 255 and "inconclusive - " in called.out and not called.err
         if not accepted:
             refused(called)
         codes[called.code] = codes.get(called.code, 0) + 1
@@ -160,7 +160,7 @@ def test_campaigns_as_they_are(call: Call, monkeypatch: pytest.MonkeyPatch, path
     monkeypatch.setattr(run_command, "campaign_report", lambda folder: folder)
     called = call("run", str(path))
     assert called.code == 255, called.err
-    assert "NOT MET" in called.out
+    assert "inconclusive - " in called.out
     assert not called.err
 
 

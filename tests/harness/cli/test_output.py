@@ -36,12 +36,10 @@ def listed(out: str) -> list[str]:
 
 
 def test_a_valid_run_is_brief_and_verbose_lists_every_checker(call: Call) -> None:
-    seed, verdict, checked, guarantee, *caveats, report = call("test", *SMALL).out.splitlines()
-    assert mentions(guarantee, "Guarantee", "Linearizability")
+    seed, verdict, checked, report = call("test", *SMALL).out.splitlines()
     assert seed.startswith("seed 1; ")
     assert verdict == "verdict: valid"
     assert "linearizability" in checked
-    assert len(caveats) <= 1
     page = Path(report.removeprefix("report: "))
     checkers = [one["checker"] for one in json.loads(page.with_name("results.json").read_text())["results"]]
     assert listed(call("test", *SMALL, "--verbose").out) == checkers
@@ -88,7 +86,7 @@ def test_a_campaign_lists_only_the_violations_of_a_run(call: Call, monkeypatch: 
         harness.running.run, "execute", lambda _, folder, **__: Outcome("invalid", results, {}, folder)
     )
     Path("c.yaml").write_text("name: c\nbaseline: false\nseeds: [1]\n")
-    out = call("run", "c.yaml", "--jobs", "1", "--no-shrink").out
+    out = call("run", "c.yaml", "--jobs", "1", "--no-shrink", "-v").out
     assert "also: invariants:invariant-violated\n" in out
     assert "did-not-bite" not in out
 

@@ -19,8 +19,8 @@ RUN = ("test", "--time-limit", "1", "--quiet", "1", "--seed", "5", "--nemesis", 
 def folder(recall: Call) -> Path:
     called = recall(*RUN)
     assert called.code in {0, 2}, called  # too short a run to demand that faults bit
-    assert called.out.startswith("seed 5; again: splitbrain replay store/")
-    return Path(called.out.split()[5])
+    assert called.out.startswith("seed 5; again: splitbrain replay ")
+    return called.directory
 
 
 def test_identical(call: Call, folder: Path) -> None:
@@ -28,7 +28,7 @@ def test_identical(call: Call, folder: Path) -> None:
     for name in (str(folder), "latest", f"{folder.parent.name}/{folder.name}", str(folder / "run.yaml")):
         called = call("replay", name)
         assert called.code == {"valid": 0, "unknown": 2}[verdict], called
-        assert called.out.count("identical: ") == 3
+        assert called.out.count("\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n") == 1
         assert "NOT" not in called.out
 
 
@@ -56,16 +56,19 @@ def test_one_changed_byte(call: Call, folder: Path, name: str) -> None:
 def test_faults_that_were_given_are_played_again(call: Call, folder: Path) -> None:
     given = ("--schedule", str(folder / "schedule.yaml"))
     called = call("test", "--time-limit", "1", "--quiet", "1", "--seed", "5", *given)
-    assert "identical: trace.jsonl" in call("replay", called.out.split()[5]).out
+    assert (
+        "\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n"
+        in call("replay", called.out.split()[5]).out
+    )
 
 
 @pytest.mark.nightly
 def test_a_schedule_is_played_in_another_environment(call: Call) -> None:
-    folder = Path(call(*RUN, "--nodes", "2", "--rate", "20").out.split()[5])
+    folder = call(*RUN, "--nodes", "2", "--rate", "20").directory
     called = call("replay", str(folder), "--env", "process")
     assert called.code in {0, 2}, called
     assert "real time (process)" in called.out
-    live = Path(called.out.split()[-1])
+    live = called.directory
     assert (live / "schedule.yaml").read_bytes() == (folder / "schedule.yaml").read_bytes()
     assert "env: process" in (live / "run.yaml").read_text()
     refused(call("replay", str(folder), "--env", "moon"), "replay: --env", "moon")
@@ -111,7 +114,7 @@ def test_a_dropped_record_is_written_again(call: Call, folder: Path) -> None:
     for name in kept:
         (folder / name).unlink()
     refused(call("report", str(folder)), "splitbrain replay")
-    called = call("replay", str(folder))
+    called = call("replay", str(folder), "-v")
     assert called.code in {0, 2}, called
     assert "restored: history.jsonl, trace.jsonl" in called.out
     assert {name: (folder / name).read_bytes() for name in kept} == kept

@@ -45,7 +45,7 @@ def test_a_hunt_gives_the_stated_fields_to_its_runs_and_to_its_command(call):
     stated = ["--checker", "mine.py", "--op-timeout", "3.5", "--field", "invariants=['mine.py:holds']"]
     done = call(*HUNT, "--runs", "1", "--short-runs", "2", "--time-limit", "1", "--nodes", "3", *stated)
     assert done.code == 1
-    assert "3 invalid: mine:odd" in done.out
+    assert "3 runs: 3 invalid" in done.out
     assert {(run["op_timeout"], len(run["invariants"])) for run in stored_runs()} == {(3.5, 1)}
     printed = set(again(done.out))
     assert printed >= {"--checker=mine.py", "--op-timeout=3.5", '--field=invariants=["mine.py:holds"]'}

@@ -39,7 +39,7 @@ def directory_of(out: str) -> Path:
 
 @pytest.mark.nightly
 def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
-    passed = call(*GOSSIP)
+    passed = call(*GOSSIP, "--verbose")
     (line,) = (line for line in passed.out.splitlines() if line.startswith("tolerated: an element"))
     flags = line.partition("pass ")[2]
     assert passed.code == 0

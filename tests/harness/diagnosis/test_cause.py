@@ -40,7 +40,7 @@ def test_only_the_type_that_replays_point_to_is_listed_however_far_away(tmp_path
     pointed, _, rest = told.cause.partition(".")
     assert (mentions(pointed, "partition"), "kill" in pointed) == (True, False)
     assert mentions(pointed, "2 replays", "1 had other")
-    assert mentions(rest, "did recur", "kill", "timing")
+    assert mentions(rest, "did recur", "kill")
     assert not mentions(rest, "another seed")
 
 

@@ -66,5 +66,5 @@ def hunted(
         large_values_s=large_values_s,
     )
     monkeypatch.setattr(preparation, "prepare", lambda *_, **__: prepared)
-    called = call("hunt", "--system", "db.py", "--seed", "1", "--no-shrink", *flags)
+    called = call("hunt", "--system", "db.py", "--seed", "1", "--no-shrink", "-v", *flags)
     return called.code, called.out + called.err

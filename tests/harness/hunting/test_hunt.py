@@ -34,7 +34,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(
 ) -> None:
     # code coverage is measured on one more run, which need not be long
     monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", sized(short_run, drawn))
-    called = call("hunt", "--runs", "4", "--short-runs", "10", "--seed", "1", "--jobs", "1")
+    called = call("hunt", "--runs", "4", "--short-runs", "10", "--seed", "1", "--jobs", "1", "-v")
     assert called.code == 0, called
     state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
     assert [run["seed"] for run in state["runs"]] == [1, 2, 3, 4]

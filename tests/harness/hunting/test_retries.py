@@ -143,7 +143,7 @@ def test_a_node_that_never_serves_after_a_restart_fails_the_hunt(call: Call) -> 
     Path("node.py").write_text(LOCKED_OUT)
     Path("node.py").chmod(0o755)
     flags = ("--workload", "echo", "--minutes", "3", "--clusters", "1", "--first", "--no-shrink")
-    called = call("hunt", "--bin", "./node.py", *flags)
+    called = call("hunt", "--bin", "./node.py", "-v", *flags)
     assert called.code == 1, called
     [run] = Path("store/hunt-node/latest/runs").iterdir()
     assert mentions(called.out, "no-progress-after-heal", run.name, "preparation")

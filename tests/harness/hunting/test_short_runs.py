@@ -114,7 +114,7 @@ def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, 
         lambda space, *_: Generated("faults", msgspec.structs.replace(space.base, time_limit=1.0)),
     )
     called = call(
-        "hunt", "--system", "mine", "--runs", "1", "--short-runs", "20", "--seed", "1", "--jobs", "1"
+        "hunt", "--system", "mine", "--runs", "1", "--short-runs", "20", "--seed", "1", "--jobs", "1", "-v"
     )
     assert called.code == 1, called
     state = json.loads((newest("hunt-mine") / "campaign.json").read_bytes())
@@ -126,7 +126,9 @@ def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, 
     assert f"  {failures} invalid: invariants:invariant-violated\n" in called.out
     assert f"in {failures} runs" in (newest("hunt-mine") / "report.html").read_text()
     first = newest("hunt-mine") / kept[0]["folder"]
-    assert call("replay", str(first)).out.count("identical: ") == 3
+    assert (
+        call("replay", str(first)).out.count("\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n") == 1
+    )
     assert "invariant-violated" in (first / "shrunk" / "test_shrunk.py").read_text()
 
 

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.display import PlainProgress
+from harness.campaigns.display import CampaignProgress
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
@@ -46,7 +46,7 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     path.write_text(CAMPAIGN)
     content = load(path)
     runner = CampaignRunner(
-        content, plan(content, Overrides(), "c"), "c", Store(tmp_path / "store"), PlainProgress()
+        content, plan(content, Overrides(), "c"), "c", Store(tmp_path / "store"), CampaignProgress()
     )
     runner.open(resume=False)
     runner.run(jobs=1)

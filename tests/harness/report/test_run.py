@@ -24,6 +24,7 @@ from harness.report import node_entries, run_report
 from harness.report.assets import BYTES_MAX
 from harness.report.history import timeline_rows
 from harness.storage import run_reader
+from harness.storage.run_ids import run_id
 from nemeses.registry import FAMILIES
 from tests.harness.report import synthetic
 from tests.harness.report.reader import Text, entries, payload
@@ -186,7 +187,7 @@ def test_replay_commands_come_from_the_run(tmp_path):
     place = tmp_path / "store" / "made up" / "20260101T000000Z-7"
     synthetic.make(place, "cycle", 200)
     text = report(place).text
-    assert f"splitbrain replay {shlex.quote(str(place.resolve()))}" in text
+    assert f"splitbrain replay {run_id(place)} --store {tmp_path / 'store'}" in text
     command = next(part for part in text if part.startswith("splitbrain test "))
     assert "--system raft --workload list-append --nemesis partition,kill --nodes 5 --time-limit 5" in command
     assert "--seed 7 --env sim" in command

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from harness.campaigns.runner import read_journal
-from harness.cli import shrink as cli
 from harness.running.replay import load_spec
 from tests.command_line import Call, refused
 from tests.text import mentions
@@ -20,7 +19,7 @@ FAILING = ("test", "--bug", "no-sessions", "--nemesis", "partition,link", "--see
 def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     called = call(*FAILING)
     assert called.code == 1, called
-    folder = Path(called.out.split()[5])
+    folder = called.directory
     called = call("shrink", str(folder), "--jobs", "1")
     assert called.code == 0, called
     assert "raft-invariants:ExecutedOnce still occurs with" in called.out
@@ -28,7 +27,10 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     assert len(spec.faults) <= 2
     assert 0 < len(spec.operations) <= 5
     assert spec.nodes < 5
-    assert "identical: trace.jsonl" in call("replay", str(folder / "shrunk")).out
+    assert (
+        "\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n"
+        in call("replay", str(folder / "shrunk")).out
+    )
     assert (folder / "shrunk" / "report.html").is_file()
 
     test: dict[str, Any] = runpy.run_path(str(folder / "shrunk" / "test_shrunk.py"))
@@ -52,7 +54,7 @@ def test_a_run_with_relative_paths_shrinks_from_another_directory(
     monkeypatch.chdir("elsewhere")
     called = call("shrink", "latest", "--store", "../runs", "--jobs", "1")
     assert called.code == 0, called
-    assert Path(called.out.split()[-1]).is_file()
+    assert (called.directory / "report.html").is_file()
 
 
 def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
@@ -64,7 +66,7 @@ def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
 def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cli.shrink_failures, "__defaults__", (3600.0,))
+    monkeypatch.setattr("harness.cli.run.CAMPAIGN_S", 3600.0)
     (tmp_path / "c.yaml").write_text(
         "name: c\nbaseline: false\nseeds: {count: 4}\n"
         "defaults: {bug: acknowledges-before-sync, nemesis: [power-loss:all], time_limit: 2, nodes: 3, rate: 40}\n"
@@ -74,7 +76,7 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     first = {run.sign: run.seed for run in reversed(failed)}
     assert len(failed) > len(first)
     for sign, seed in first.items():
-        assert f"{sign} (seed {seed}) still occurs with" in called.out
+        assert mentions(called.out, sign, f"seed {seed}), shrunk to")
     assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == len(first)
     call("run", "c.yaml", "--jobs", "1", "--no-shrink")
     assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
@@ -82,14 +84,12 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
 
 @pytest.mark.nightly
 def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cli.shrink_failures, "__defaults__", (600.0,))
+    monkeypatch.setattr("harness.cli.run.CAMPAIGN_S", 600.0)
     call("init")
     service = Path("splitbrain/service.py")  # a backup that never catches up is stale on any machine
     service.write_text(service.read_text().replace("time.sleep(0.1)", "time.sleep(3600)"))
     called = call("run", "splitbrain/campaign.yaml", "--seeds", "1", "--time-limit", "2")
-    assert mentions(
-        called.out, "linearizability:nonlinearizable (seed 1)", "0 faults", "2 nodes", "reruns"
-    ), called
+    assert mentions(called.out, "Stale read", "seed 1", "0 faults", "2 nodes", "reruns"), called
     [written] = Path("store/service/latest").glob("runs/*/shrunk/test_shrunk.py")
     test: dict[str, Any] = runpy.run_path(str(written))
     with pytest.raises(AssertionError):

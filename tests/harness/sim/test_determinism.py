@@ -175,4 +175,4 @@ def test_the_sound_core_replays_identically_under_every_hash_seed(tmp_path, call
         assert again.returncode == 0, again.stdout
         assert "NOT identical" not in again.stdout
         for name in FILES:
-            assert f"identical: {name} (" in again.stdout
+            assert re.search(f"\nidentical: .*{name}", again.stdout)

@@ -66,7 +66,7 @@ def test_a_replay_is_identical_and_names_a_changed_input(call: Call, tmp_path: P
     same = call("replay", str(failed))
     assert same.code == 1
     assert "\nidentical:" in same.out
-    assert str(program) not in same.out.partition("verdict:")[2]
+    assert str(program) not in same.out.partition("\n")[2]
 
     program.write_text(program.read_text().replace("\nmain()", "\ntime.sleep(0.1)\nmain()"))
     changed = call("replay", str(failed))

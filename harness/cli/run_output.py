@@ -1,0 +1,55 @@
+"""Prints how a command ends: what happened and why, the verdict, the report, and the next command."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from checkers.result import Result, Verdict
+from harness.checking.verdicts import STYLES, brief_caveats, result_lines
+from harness.diagnosis.brief import Room, brief
+from harness.diagnosis.console import run_headline
+from harness.storage.store import run_argument
+from splitbrain_io.console import is_verbose, say
+
+LINES = 11
+"""for the summary of a failed run. Its seed, verdict, report and next command make that 15"""
+
+
+def say_lines(lines: Iterable[str], style: str | None = None) -> None:
+    """Print each text as one line, so that outside text in it cannot pass for a line such as the verdict."""
+    for line in lines:
+        say(line.replace("\n", "\\n"), style)
+
+
+def say_run(
+    directory: Path, verdict: Verdict, results: Sequence[Result], remarks: Sequence[str] = ()
+) -> None:
+    """Print a run's proof or caveats, and then its verdict with the main reason."""
+    told = brief(directory, Room(LINES - len(remarks)))
+    say_lines(remarks, "yellow")
+    if is_verbose():
+        _verdict_line, *details = result_lines(
+            verdict, results, run_headline(directory, verbose=True), verbose=True
+        )
+        for line, style in details:
+            say(line, style)
+    else:
+        say_lines(told.proof)
+        say_lines(told.caveats, "yellow")
+        if verdict == "valid":
+            say_lines(brief_caveats(results, told.caveats), "yellow")
+    say(f"verdict: {verdict}", STYLES[verdict])
+    say_lines([told.reason], "bold")
+
+
+def command_for(name: str, directory: Path) -> str:
+    """Return the command ``name`` for a stored run, as in ``splitbrain replay 7f3a09c``."""
+    return f"splitbrain {name} {run_argument(directory)}"
+
+
+def say_report(page: Path, next_command: str = "") -> None:
+    """Print the last lines of a command."""
+    say(f"report: {page}")
+    if next_command:
+        say(f"next: {next_command}")

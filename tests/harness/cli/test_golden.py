@@ -1,0 +1,122 @@
+"""The whole output of each command for a few fixed cases, and the limits on its length."""
+
+from __future__ import annotations
+
+import io
+import shlex
+from contextlib import redirect_stdout
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from harness.campaigns.runner import read_state
+from harness.cli.campaign_output import say_known
+from tests.command_line import Call
+from tests.golden import assert_golden, screen_lines
+from tests.text import mentions
+
+SMALL = "--nodes 3 --time-limit 3 --rate 30 --seed 3"
+FAILING = f"test --bug short-read-quorum --nemesis partition:isolated-leader {SMALL} --rate 100"
+HUNT = "hunt --system raft --runs 0 --short-runs 2 --seed 1 --jobs 1 --workload register"
+CAMPAIGN = """
+name: small
+baseline: false
+defaults: {nodes: 3, time_limit: 3, rate: 30, nemesis: ["kill:leader"]}
+matrix: {system: [raft, gossip]}
+table: {Crashes: kill}
+"""
+STALE_READS = """
+name: stale
+baseline: false
+defaults: {nodes: 3, time_limit: 3, rate: 100, bug: short-read-quorum, nemesis: ["partition:isolated-leader"]}
+seeds: [3, 3]
+"""
+NUMBERS = {r"(?<![\w/-])\d[\d,.]*(?!\w)": "N"}
+"""for searches, whose counts change with each improvement"""
+
+
+@pytest.fixture(autouse=True)
+def _same_on_every_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "100")
+    monkeypatch.setattr("harness.cli.hunt.say_if_uncompiled", lambda: None)
+
+
+def suggested(output: str) -> list[str]:
+    """Return the arguments of the command on the last line."""
+    return shlex.split(output.splitlines()[-1].removeprefix("next: splitbrain "))
+
+
+@pytest.mark.parametrize(
+    ("name", "command", "code", "lines"),
+    [
+        ("test-valid", f"test --nemesis partition {SMALL}", 0, 5),
+        ("test-tolerated", f"test --system gossip --nemesis kill {SMALL}", 0, 5),
+        ("test-unknown", f"test {SMALL} --op-timeout 0.000001", 2, 15),
+        ("test-invalid", FAILING, 1, 15),
+    ],
+    ids=["valid", "tolerated", "unknown", "invalid"],
+)
+def test_a_run(call: Call, name: str, command: str, code: int, lines: int) -> None:
+    called = call(*command.split())
+    assert called.code == code, called
+    assert screen_lines(called.out) <= lines
+    assert_golden(name, called.out)
+
+
+def test_each_suggested_command_leads_to_the_next(call: Call) -> None:
+    failed = call(*FAILING.split(), "--store", "my runs")
+    shrunk = call(*suggested(failed.out), "--jobs", "1")
+    replayed = call(*suggested(shrunk.out))
+    assert (failed.code, shrunk.code, replayed.code) == (1, 0, 1)
+    assert_golden("shrink", shrunk.out, {r"\d+ runs tried": "N runs tried"})
+    assert_golden("replay", replayed.out)
+    for command in ("check", "report"):
+        assert not call(command, *suggested(shrunk.out)[1:]).err
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "code"),
+    [("run-passed", CAMPAIGN, 0), ("run-failed", STALE_READS, 1)],
+    ids=["passed", "failed"],
+)
+def test_a_campaign(call: Call, name: str, text: str, code: int) -> None:
+    Path("c.yaml").write_text(text)
+    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink")
+    assert called.code == code, called
+    assert screen_lines(called.out) <= 15
+    assert_golden(name, called.out)
+
+
+def test_a_broken_criterion_leads_to_its_valid_run(call: Call) -> None:
+    Path("c.yaml").write_text(CAMPAIGN + "gate: {max_leader_changes: 0}")
+    called = call("run", "c.yaml", "--jobs", "1")
+    assert_golden("run-criterion", called.out)
+    header, _, rest = Path("store/latest/report.html").read_text("utf-8").partition("</header>")
+    blamed = header.partition("<header")[2]
+    assert mentions(blamed, "leader changes", "raft", " ".join(suggested(called.out)))
+    assert "gossip" not in blamed
+    table = rest.partition("</table>")[0]
+    assert table.index('class="invalid"') < table.index('class="valid"')
+    report = Path(call(*suggested(called.out)).out.splitlines()[-1].removeprefix("report: "))
+    assert report.is_file()
+    assert "raft" in report.parent.name
+
+
+def test_a_failure_that_only_its_rerun_shows_has_a_proof(call: Call) -> None:
+    Path("c.yaml").write_text(STALE_READS)
+    call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--seed", "3")
+    state = read_state(
+        directory := call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--seed", "3").directory
+    )
+    assert state is not None
+    for runs, has_proof in ((state.runs, False), ([], True)):
+        with redirect_stdout(io.StringIO()) as out:
+            say_known(replace(state, runs=runs), directory)
+        assert ("cut off" in out.getvalue()) == has_proof
+
+
+def test_a_hunt(call: Call) -> None:
+    called = call(*HUNT.split(), "--nemesis", "partition")
+    assert called.code == 0, called
+    assert_golden("hunt-passed", called.out, NUMBERS)
