@@ -1,6 +1,8 @@
 """Times hunts with the Splitbrain on Python's path, for ``first_failure.py``. Prints a line of JSON for each seed.
 
 python -P benchmarks/timed_hunt.py SYSTEM BUG SECONDS SEED...
+
+With ``--declared`` first, the protocol gets its declarations from ``declarations.py``.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from concurrent.futures import Future
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
+from runpy import run_path
 from typing import Any, NoReturn
 
 from checkers import registry
@@ -74,15 +77,32 @@ def timed_hunt(spec: RunSpec, worker: TimedWorker, store: Store) -> NoReturn:
     sys.exit(f"the hunt of seed {spec.seed} ended early")
 
 
+def declarations_of(system: str) -> list[str]:
+    """Return references to the declarations of a protocol, if it is one of the benchmark's."""
+    from harness.planning.system_registry import under_test  # noqa: PLC0415  older releases lack these
+    from splitbrain_loader.references import reference_of  # noqa: PLC0415
+
+    by_name = run_path(str(Path(__file__).with_name("declarations.py")))["DECLARATIONS"]
+    protocol = under_test(RunSpec(system=system))
+    declarations = () if protocol.step_invariants else by_name[protocol.name]
+    return [reference_of(declaration, declaration.name) for declaration in declarations]
+
+
 def main() -> None:
-    system, bug, seconds, *seeds = sys.argv[1:]
+    is_declared = sys.argv[1] == "--declared"
+    system, bug, seconds, *seeds = sys.argv[1 + is_declared :]
+    invariants = declarations_of(system) if is_declared else []
     for name in registry.names():
         registry.describe(name)
     worker = TimedWorker(float(seconds), time.process_time())
     for seed in map(int, seeds):
         with tempfile.TemporaryDirectory() as store:
             if not os.fork():
-                timed_hunt(RunSpec(system=system, bug=bug or None, seed=seed), worker, Store(Path(store)))
+                timed_hunt(
+                    RunSpec(system=system, bug=bug or None, seed=seed, invariants=invariants),
+                    worker,
+                    Store(Path(store)),
+                )
             if os.wait()[1]:
                 sys.exit(1)
 

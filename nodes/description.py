@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 import msgspec
 
+from nodes.declarations import Declaration
 from nodes.kernel import Core
 from nodes.liar import Way
 from nodes.promises import Group, Needs, Promises
@@ -51,6 +52,34 @@ class WatchesSyncs(ABC):
     @abstractmethod
     def synced(self, node: str, token: int) -> None:
         """Note that the writes of ``node`` up to ``token`` are durable. Its core does not know that yet."""
+
+
+class Host(Protocol):
+    """A node's timers and disk, with the effects of the present step. Nothing done with it affects the run."""
+
+    @property
+    def timers(self) -> frozenset[str]:
+        """The names of the timers that are set, and whose events the core has yet to handle."""
+
+    @property
+    def durable(self) -> tuple[Any, ...]:
+        """Copies of the records that are certain to survive a power loss."""
+
+    @property
+    def written(self) -> tuple[Any, ...]:
+        """Copies of the records that the log has once all writes are synced."""
+
+    def new_core(self) -> Any:
+        """Return a new core of the node, which has not started."""
+
+    def restarted(self, records: Iterable[Any] | None = None) -> Any:
+        """Return a new core that has started from ``records``, by default the durable ones."""
+
+
+class WatchesHosts:
+    """A step invariant to which the simulator gives ``hosts``: the ``Host`` of each node that has started."""
+
+    hosts: Mapping[str, Host] = {}
 
 
 class Draws(Protocol):
@@ -279,7 +308,7 @@ class System(msgspec.Struct, frozen=True):
     successor in ``to``
     """
     invariants: tuple[Invariant, ...] = ()
-    """functions of the nodes' state, which the simulator checks after every step"""
+    """declarations, and functions of the nodes' state, which the simulator checks after every step"""
 
     snapshot_entries: Callable[[Mapping[str, Any]], int] | None = None
     """``(config)``: after how many applied entries (``index`` of ``apply`` events) a snapshot is due, for the checker
@@ -364,6 +393,11 @@ class System(msgspec.Struct, frozen=True):
             others = msgspec.structs.replace(self.promises, unclaimed=None)
             msgspec.structs.force_setattr(self, "unpromised", tuple(names))
             msgspec.structs.force_setattr(self, "promises", others)
+
+    @property
+    def has_custom_invariants(self) -> bool:
+        """Whether it has invariants besides declarations. Those show most faulty steps before they do harm."""
+        return bool(self.step_invariants) or not all(isinstance(one, Declaration) for one in self.invariants)
 
     def core(
         self,

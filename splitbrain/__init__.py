@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from harness.errors import HarnessError, UsageError
     from harness.sim.stepper import Stepper
-    from nodes.description import Bug, Draws, Membership, Roles, System, builder, regressions
+    from nodes.declarations import agreed, bounded, durable, never_decreases
+    from nodes.description import Bug, Draws, Membership, Roles, System, WatchesHosts, builder, regressions
     from nodes.kernel import (
         CancelTimer,
         Effect,
@@ -66,10 +67,15 @@ __all__ = [
     "Timer",
     "Trace",
     "UsageError",
+    "WatchesHosts",
+    "agreed",
+    "bounded",
     "builder",
     "check",
+    "durable",
     "error",
     "hunt",
+    "never_decreases",
     "regressions",
     "run",
 ]
@@ -77,7 +83,8 @@ __all__ = [
 _SOURCES = {
     "harness.errors": "HarnessError UsageError",
     "harness.sim.stepper": "Stepper",
-    "nodes.description": "Bug Draws Membership Roles System builder regressions",
+    "nodes.declarations": "agreed bounded durable never_decreases",
+    "nodes.description": "Bug Draws Membership Roles System WatchesHosts builder regressions",
     "nodes.kernel": "CancelTimer Effect Event Message Now Persist Receive Record "
     "Reply Request Send SetTimer Start Stored Timer Trace error",
     "nodes.kv": "KeyValue",

@@ -1,7 +1,7 @@
 """Do a protocol's own invariants hold after every step? ("invariants")
 
 The simulator evaluates them. It writes an ``invariant`` event for each one that fails, and an ``invariants`` event
-with the number of steps that it checked.
+with the number of steps that it checked. Further ``invariants`` events carry warnings.
 """
 
 from __future__ import annotations
@@ -12,8 +12,13 @@ from typing import Any
 from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import seconds
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.stepwise import Stepwise, integer
+
+WARNINGS = {
+    "design-choice": "a subclass departed from a choice of the built-in protocol's design",
+    "unchecked-rule": "a rule of the built-in protocol could not be checked",
+}
 
 
 class Invariants(Stepwise):
@@ -30,10 +35,14 @@ class Invariants(Stepwise):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._steps = 0
+        self._warnings: list[Tolerated] = []
 
     def observe_trace(self, event: TraceEvent) -> None:
         if event.kind == "invariants":
             self._steps += integer(event, "steps")
+            if (kind := str(event.data.get("warning"))) in WARNINGS:
+                example = f"{event.node} at {seconds(event.time)}: {event.data.get('why')}"
+                self._warnings.append(Tolerated(kind, 1, WARNINGS[kind], example=example))
         elif event.kind == "invariant":
             name, why = event.data.get("name"), event.data.get("why")
             self._report(
@@ -47,4 +56,6 @@ class Invariants(Stepwise):
             )
 
     def result(self) -> Result:
-        return self._verdict({"steps": self._steps}, "" if self._steps else "no step was checked")
+        result = self._verdict({"steps": self._steps}, "" if self._steps else "no step was checked")
+        result.tolerated = list(self._warnings)
+        return result

@@ -270,6 +270,22 @@ SYSTEM = System(
 )
 '''
 
+DECLARATIONS = """\
+    invariants=(  # the simulator checks these after every step
+        never_decreases("last request", lambda core: {client: last[0] for client, last in core.sessions.items()}),
+        agreed("roles", lambda core: {"primary": core.primary}),
+        durable("sessions", lambda core: core.sessions),
+        bounded("sessions", lambda core: core.sessions, 100_000),
+    ),
+)
+"""
+DECLARED_PROTOCOL = (
+    PROTOCOL.replace(
+        "System, builder", "System, agreed, bounded, builder, durable, never_decreases"
+    ).removesuffix(")\n")
+    + DECLARATIONS
+)
+
 GATE = '''\
 """Tests for protocol.py. They fail until its bug is fixed."""
 
@@ -296,6 +312,6 @@ def test_hunt():
 '''
 
 OWN_PROTOCOL = {
-    "splitbrain/protocol.py": PROTOCOL,
+    "splitbrain/protocol.py": DECLARED_PROTOCOL,
     "splitbrain/test_protocol.py": GATE,
 }

@@ -52,7 +52,7 @@ def dense_ppm(draft: Draft) -> int:
     if not draft.frontier.recoveries or step.FAMILY.name not in draft.space.faults:
         return 0
     system = draft.space.system
-    return 100_000 if system.invariants or system.step_invariants else 800_000
+    return 100_000 if system.has_custom_invariants else 800_000
 
 
 def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunSpec:

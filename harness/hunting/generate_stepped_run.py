@@ -73,7 +73,7 @@ def stepped_ppm(draft: Draft) -> int:
 
 
 def _has_invariants(system: SystemUnderTest) -> bool:
-    return bool(system.invariants or system.step_invariants)
+    return system.has_custom_invariants
 
 
 def stepped_run(draft: Draft, draws: Stream) -> RunSpec:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 
@@ -45,6 +45,8 @@ from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
 from nemeses.types.clock import within_drift
+from nodes.declarations import Declaration
+from nodes.description import System
 from splitbrain_io import assertions
 from splitbrain_loader.references import is_local
 from workloads import drivers
@@ -198,12 +200,33 @@ def _check_groups(planned: Plan) -> None:
             )
 
 
+def _check_declarations(system: System) -> None:
+    """Raise UsageError for a declaration that would never be checked."""
+    if any(isinstance(one, Declaration) for one in system.step_invariants):
+        raise UsageError("step_invariants: expected classes; declarations belong in `invariants`")
+    declarations = [one for one in system.invariants if isinstance(one, Declaration)]
+    for declaration in declarations:
+        groups = [group.name for group in system.groups]
+        messages = [
+            "Reply",
+            *(kind.__name__ for kind in get_args(system.messages) or [system.messages] if kind),
+        ]
+        unknown = [("message", name, messages) for name in declaration.told_by if name not in messages]
+        if declaration.group is not None and declaration.group not in groups:
+            unknown.append(("group", declaration.group, groups))
+        for what, name, known in unknown:
+            raise UsageError(
+                f"invariants: {declaration.__name__}: unknown {what} {name!r}{nearest(name, known)}"
+            )
+
+
 def _check_system(subject: Subject) -> None:
     """Raise UsageError if the system does not support the requested bug, workload or configuration."""
     spec, system = subject.spec, subject.system
     bugs = subject.sut.bugs
     if spec.bug is not None and spec.bug not in bugs:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
+    _check_declarations(subject.sut)
     if spec.invariants and not spec.simulated:
         raise UsageError(
             "invariants: only the simulator can inspect node state; set `env` to `sim` instead of "

@@ -14,6 +14,8 @@ from functools import partial
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from msgspec.structs import replace
+
 from harness.planning.reach import (
     Definition,
     Import,
@@ -25,6 +27,7 @@ from harness.planning.reach import (
     namespace_of,
 )
 from harness.planning.version_loader import PREFIX
+from nodes.declarations import Declaration
 
 READ = "__splitbrain_read__"
 
@@ -74,6 +77,8 @@ class Rebinding:
         return self._class_or_instance(value)
 
     def _class_or_instance(self, value: Any) -> Any:
+        if isinstance(value, Declaration):
+            return replace(value, read=self.rebound(value.read), limit=self.rebound(value.limit))
         owner = value if isinstance(value, type) else type(value)
         if not _is_old(namespace_of(owner)):
             return value

@@ -33,6 +33,8 @@ from splitbrain_loader.references import is_file, is_local, split
 SHARED = (
     "nodes.kernel",
     "nodes.description",
+    "nodes.declarations",
+    "nodes.design_choices",
     "nodes.promises",
     "nodes.liar",
     "nodes.rewriting",

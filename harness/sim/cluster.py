@@ -201,8 +201,8 @@ class SimCluster:
         introduced = bool(spec.spares) and hasattr(build(self.nodes[0]), "address")
         addresses = {name: f"{name}:7000" for name in self.nodes} if introduced else {}
         self._roster = Roster(self, spec, system.membership, addresses)
-        stepped = self.invariants.check if system.invariants else None
-        check_step = self.invariants.check_step if system.step_invariants and mixed is None else None
+        stepped = self.invariants.check if self.invariants.checks_states else None
+        check_step = self.invariants.check_step if self.invariants.checks_steps else None
 
         def observed_step(*step: Any) -> None:
             assert on_step is not None
@@ -589,6 +589,7 @@ class SimCluster:
         steps = fault.steps
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster
+        self.invariants.on_near_miss = player.cluster.nearly_failed
         if self._leader is not None and setting.leader is not None:
             self._manual.traced(self._leader, "role", {"role": setting.leader})
         self._pace.change_limit(EVENTS_IN_ROUNDS, self.now())
@@ -596,7 +597,7 @@ class SimCluster:
             yield player.taken
         finally:
             self._pace.change_limit(-EVENTS_IN_ROUNDS, self.now())
-            self._manual = None
+            self._manual = self.invariants.on_near_miss = None
             player.close()
 
     def _keeper(self, trap: Trap) -> Traps | Prompts:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import linecache
+import re
 import textwrap
 import traceback
 from collections.abc import Callable, Mapping
@@ -12,13 +13,21 @@ from types import CoroutineType, GeneratorType
 from typing import Any, NamedTuple
 
 from harness.errors import one_line
+from harness.planning.version_loader import PREFIX
+from harness.sim.declared import Declared
 from harness.sim.event_loop import World
+from harness.sim.host_view import HostView
 from harness.sim.node import SimNode
-from nodes.description import System, WatchesSyncs
+from nodes.declarations import Declaration
+from nodes.description import System, WatchesHosts, WatchesSyncs
+from nodes.design_choices import CHOICE, REQUIREMENT, UNCHECKED, Policy, policy
+from nodes.invariants.declared import Step
 from nodes.kernel import Core, Now
 
 SOURCE_LINES, LINES_BEFORE, LINES_AFTER = 60, 12, 2
 """how much is quoted of an invariant's definition, and around a failed assertion"""
+BUILT_IN = re.compile(rf"({PREFIX}\w+\.)?(nodes\.(raft|gossip|bft)|fleet)\.")
+"""matches the modules of Splitbrain's own protocols, in any version"""
 
 
 class _Violation(NamedTuple):
@@ -43,10 +52,23 @@ class Invariants:
     ) -> None:
         self._is_own = is_own
         self._world = world
-        self._holding = list(system.invariants)
-        self._stepwise = [make() for make in system.step_invariants]
+        self._hosts: dict[str, HostView] = {}
+        self._holding = [one for one in system.invariants if not isinstance(one, Declaration)]
+        self._declared = [
+            Declared(one, system, self._hosts) for one in system.invariants if isinstance(one, Declaration)
+        ]
+        self._stepwise = [make() for make in system.step_invariants if is_own is None]
+        self._watching_hosts: list[Any] = [one for one in self._stepwise if isinstance(one, WatchesHosts)]
+        for one in self._watching_hosts:
+            one.hosts = self._hosts
+        self.checks_states = bool(self._holding)
+        self.checks_steps = bool(self._stepwise or self._declared)
+        """whether ``check`` and ``check_step`` have anything to do"""
+        self.on_near_miss: Callable[[str, Declaration], None] | None = None
+        self._policies: dict[str, Policy] = {}
+        self._warned: set[str] = set()
         self._watching_syncs: list[Any] = [one for one in self._stepwise if isinstance(one, WatchesSyncs)]
-        self._counts_steps = not system.invariants
+        self._counts_steps = not self._holding
         self._nodes = nodes
         self._byzantine: set[str] = set()
         self._steps = 0
@@ -75,17 +97,79 @@ class Invariants:
             self._byzantine.add(node)
             self._stepwise = [one for one in self._stepwise if getattr(one, "tolerates_byzantine", False)]
             return
-        for invariant in self._stepwise:
-            violation = _violation(invariant, node, core, event, effects, now)
-            if violation is not None:
-                self._stepwise = [other for other in self._stepwise if other is not invariant]
-                self._report(node, invariant, violation)
+        if self._is_own is not None and not self._is_own(node):
+            return
+        host = self._hosts.get(node) or self._add_node(node, core)
+        # The node itself reports a core that returns no list.
+        host.effects = effects if isinstance(effects, (list, tuple)) else ()
+        if self._declared:
+            self._check_declared(core, Step(node, event, self._world.time, is_own_clock=False))
+        if self._watching_hosts:
+            host.follow_timers(event)
+        if self._stepwise:
+            self._check_stepwise(node, core, event, effects, now)
+        host.effects = ()
         self._steps += self._counts_steps
+
+    def _add_node(self, node: str, core: Core) -> HostView:
+        self._policies[node] = Policy(_is_built_in(core), partial(self._warn, node))
+        self._hosts[node] = HostView(self._world, self._nodes[node])
+        return self._hosts[node]
+
+    def _check_declared(self, core: Core, step: Step) -> None:
+        node = step.node
+        for declared in self._declared:
+            if declared.nodes and node not in declared.nodes:
+                continue
+            try:
+                if declared.follow(core, step) and self.on_near_miss is not None:
+                    self.on_near_miss(step.node, declared.declaration)
+            except Exception as e:  # noqa: BLE001  as in ``_violation``
+                self._declared = [other for other in self._declared if other is not declared]
+                read = declared.declaration.read
+                self._report(
+                    step.node, declared.declaration, _Violation(_raised(read, e).why, _definition(read))
+                )
+
+    def _check_stepwise(self, node: str, core: Core, event: Any, effects: list[Any], now: Now) -> None:
+        token = policy.set(self._policies[node])
+        try:
+            for invariant in self._stepwise:
+                try:
+                    result = invariant(node, core, event, effects, now)
+                except Exception as e:  # noqa: BLE001  as in ``_violation``
+                    self._end(node, invariant, _raised(invariant, e), is_rule=isinstance(e, AssertionError))
+                    continue
+                if result is not None and (violation := _returned(invariant, result)):
+                    self._end(node, invariant, violation, is_rule=True)
+        finally:
+            policy.reset(token)
+
+    def _end(self, node: str, invariant: object, violation: _Violation, *, is_rule: bool) -> None:
+        """Stop checking a step invariant, which has found a rule broken or could not read the node's state.
+
+        Of a built-in invariant, only a requirement fails a user's core.
+        """
+        self._stepwise = [other for other in self._stepwise if other is not invariant]
+        if not _is_built_in(invariant):
+            self._report(node, invariant, violation)
+        elif is_rule and CHOICE not in violation.why:
+            self._report(node, invariant, violation._replace(why=violation.why + REQUIREMENT))
+        elif self._policies[node].is_strict:
+            self._report(node, invariant, violation)
+        else:
+            self._warn(node, UNCHECKED, f"{type(invariant).__name__} ended early: {violation.why}")
+
+    def _warn(self, node: str, kind: str, why: str) -> None:
+        """Trace the run's first warning of each kind."""
+        if kind not in self._warned:
+            self._warned.add(kind)
+            self._world.trace(node, "invariants", {"steps": 0, "warning": kind, "why": one_line(why)})
 
     def synced(self, node: str, token: int) -> None:
         """Tell the step invariants that watch syncs that a sync of ``node`` has completed."""
         for invariant in self._watching_syncs:
-            if node not in self._byzantine and any(invariant is one for one in self._stepwise):
+            if node not in self._byzantine and invariant in self._stepwise:
                 invariant.synced(node, token)
 
     def _report(self, node: str, invariant: object, violation: _Violation) -> None:
@@ -102,16 +186,29 @@ class Invariants:
             self._world.trace(next(iter(self._nodes)), "invariants", {"steps": self._steps})
 
 
+def _is_built_in(instance: object) -> bool:
+    return BUILT_IN.match(type(instance).__module__) is not None
+
+
 def _violation(invariant: Callable[..., object], *given: object) -> _Violation | None:
     """Return None if the invariant holds."""
     try:
         result = invariant(*given)
-    except AssertionError as e:
-        *_, (frame, line) = traceback.walk_tb(e.__traceback__)
-        why = str(e).partition("\n")[0]  # pytest adds lines with memory addresses
-        return _Violation(why, _source_at(frame.f_code.co_filename, frame.f_code.co_firstlineno, line))
     except Exception as e:  # noqa: BLE001  state that an invariant cannot even read does not satisfy it
-        return _Violation(f"the invariant raised {type(e).__name__}: {e}", _definition(invariant))
+        return _raised(invariant, e)
+    return _returned(invariant, result)
+
+
+def _raised(invariant: object, error: Exception) -> _Violation:
+    if not isinstance(error, AssertionError):
+        return _Violation(f"the invariant raised {type(error).__name__}: {error}", _definition(invariant))
+    frames = traceback.walk_tb(error.__traceback__)
+    *_, (frame, line) = (place for place in frames if "__tracebackhide__" not in place[0].f_locals)
+    why = str(error).partition("\n")[0]  # pytest adds lines with memory addresses
+    return _Violation(why, _source_at(frame.f_code.co_filename, frame.f_code.co_firstlineno, line))
+
+
+def _returned(invariant: object, result: object) -> _Violation | None:
     if result is None or result is True:
         return None
     why_not = _message(result)

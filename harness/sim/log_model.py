@@ -31,6 +31,20 @@ class LogModel(Generic[R]):
     def has_unsynced(self) -> bool:
         return bool(self._unsynced)
 
+    @property
+    def unsynced(self) -> Sequence[tuple[Sequence[R], Compaction]]:
+        return self._unsynced
+
+    def after(self, writes: Sequence[tuple[Sequence[R], Compaction]]) -> tuple[R, ...]:
+        """Return what recovery would give if these further writes were synced."""
+        other: LogModel[R] = LogModel()
+        other._log = [*self._log]
+        other._summary = [*self._summary]
+        other._began = self._began
+        for records, compaction in writes:
+            other._keep(records, compaction)
+        return other.durable
+
     def write(self, records: Sequence[R], compaction: Compaction) -> None:
         self._unsynced.append((records, compaction))
 

@@ -169,7 +169,7 @@ def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     assert "1 failed, 1 passed" in out
     assert "again: pytest splitbrain/test_protocol.py::test_hunt --splitbrain-seed=1" in out
     regression = str(next(tmp_path.rglob("test_shrunk.py")))
-    assert re.search(r"assert '(linearizability|sessions):\S+' not in", pytest_of(regression))
+    assert re.search(r"assert '(invariants|linearizability|sessions):\S+' not in", pytest_of(regression))
     source = tmp_path / "splitbrain/protocol.py"
     source.write_text(source.read_text().replace("sync=False", "sync=True"))
     assert "1 passed" in pytest_of(regression)

@@ -18,6 +18,7 @@ from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
 from harness.sim.step_faults import tag_of
 from nemeses.steps import CUE, Action, Step
+from nodes.declarations import Declaration
 
 US = 1_000
 STRIDES = 4
@@ -29,8 +30,11 @@ GETS, SYNCS, SENT_UNSYNCED, REPLIED = (
     "has replied",
 )
 BECAME, TRACED = "has become", "has traced"
+UNSYNCED, FIRST, FULL = "has yet to sync its", "is the first with an entry of", "has reached the limit of"
+NEAR_MISSES = {"durable": UNSYNCED, "agreed": FIRST, "bounded": FULL}
+"""kind of declaration -> the moment at which it nearly fails"""
 Kind = tuple[str, str]
-"""a kind of moment: one of the phrases above, and the type of message, the role or the kind of trace event"""
+"""a kind of moment: one of the phrases above, and the type of message, role, kind of trace event or declaration"""
 Moment = tuple[Kind, str, str]
 """a kind, the node, and the sender of its message, if any"""
 SYNC: Kind = SYNCS, ""
@@ -159,6 +163,9 @@ class ManualCluster(ManualNodes[SimNode]):
             self.roles[node] = role
             self.has_roles = True
             self.passed.append(((BECAME, role), node, ""))
+
+    def nearly_failed(self, node: str, declaration: Declaration) -> None:
+        self.passed.append(((NEAR_MISSES[declaration.kind], declaration.name), node, ""))
 
     # --- deliveries ---------------------------------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
 - Time jumps, so that an election takes a few steps instead of dozens of heartbeats.
 - A *trap* waits for a kind of moment, such as a type of message, and injects a fault in the middle of that round.
+- The near misses of a protocol's declarations, such as a vote that is not yet synced, are moments too.
 - Faults beside the rounds, such as a wipe, wait for a *cue*, so that traps and episodes can place them too.
 - Each run has a mixture of its own, and changes it now and then (swarm testing: Groce et al., ISSTA 2012).
 """
@@ -18,11 +19,14 @@ from harness.sim.rounds.compound_episodes import CompoundEpisodes
 from harness.sim.rounds.episodes import Episode, Episodes
 from harness.sim.rounds.manual_cluster import (
     BECAME,
+    FIRST,
+    FULL,
     GETS,
     REPLIED,
     SENT_UNSYNCED,
     SYNCS,
     TRACED,
+    UNSYNCED,
     US,
     Kind,
     ManualCluster,
@@ -49,7 +53,17 @@ SETTLE_PERCENT = 15
 """the chance that a fault in a transfer is the last, so that no other one repairs what it has left undone"""
 PLANNED_PERCENT = 30
 """the chance that a stimulus or a trap's reaction is a fault which the run has planned: a cue or the long outage"""
-TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, SYNCS: 3, TRACED: 1}
+TRAP_WEIGHTS = {
+    GETS: 3,
+    BECAME: 3,
+    REPLIED: 3,
+    SENT_UNSYNCED: 3,
+    SYNCS: 3,
+    TRACED: 1,
+    UNSYNCED: 1,
+    FIRST: 1,
+    FULL: 1,
+}
 
 Move = Callable[[], None]
 
@@ -322,6 +336,10 @@ class Search:
             return _Trap(self._planned_fault, at_sender=moves.percent(50))
         if kind[0] is SENT_UNSYNCED:
             reactions = [self._stall]
+        elif kind[0] is UNSYNCED:
+            reactions = [self._stall, self._stall, self._crash]
+        elif kind[0] is FIRST:
+            reactions = [self._isolate, self._isolate, self._crash]
         else:
             reactions = [self._isolate, self._isolate, self._crash, self._stall, moves.request]
             reactions += [moves.overdue_timer, self._flood, self._reconnect]

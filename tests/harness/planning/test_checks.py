@@ -76,12 +76,18 @@ def versions(tmp_path, monkeypatch):
         (SYNCED, "step_invariants=(Synced,)", "assert write.sync", "assert write"),
         (SYNCED, "step_invariants=(Synced,)", "{Write: True}", "{}"),
         (SYNCED, "step_invariants=(Synced,)", "(Synced,)", "()"),
+        (
+            "from splitbrain import bounded",
+            "invariants=(bounded('w', lambda c: c.writes * (type(c) is Member), 0),)",
+            "Member), 0",
+            "Member), 9999",
+        ),
         (FEW, "invariants=(few,)", "LIMIT = 1", "LIMIT = 999"),
         (FEW, "invariants=(lambda cores: few(cores, 1),)", "cores, 1)", "cores, 999)"),
         (FEW, "invariants=(at_most(1),)", "at_most(1)", "at_most(999)"),
         (FEW, "invariants=(AtMost(1),)", "AtMost(1)", "AtMost(999)"),
     ],
-    ids=["body", "table", "removed", "constant", "lambda", "closure", "instance"],
+    ids=["body", "table", "removed", "declaration", "constant", "lambda", "closure", "instance"],
 )
 def test_an_old_invariant_recognizes_the_new_classes(versions, definitions, field, before, after):
     old = with_checks(definitions, field)
