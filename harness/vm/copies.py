@@ -43,7 +43,7 @@ def started(planned: Plan, order: Order) -> Iterator[Machine]:
     machine = _booted(GUEST_MEMORY_MB.of(spec))
     try:
         with machine.on_own_cpu():
-            machine.reset_status()
+            machine.watchdog.reset()
             machine.send(order.packed() + messages.encode(Kind.REQUEST, msgspec.json.encode(request)))
             yield machine
     except BaseException:

@@ -6,10 +6,8 @@ import mmap
 import os
 import re
 import resource
-import select
 import site
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -17,39 +15,19 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
 
 import psutil
 
-from harness.errors import UsageError, one_line
-from harness.live import cut_off
+from harness.errors import one_line
 from harness.vm import messages
 from harness.vm.messages import Kind
+from harness.vm.watchdog import STATUS, GuestError, Watchdog
 
 START_NS = 1_798_761_600 * 10**9
 """the guest's wall clock at its boot: the start of 2027"""
-SPIN_S = 20.0
-"""A program spins if it uses this much CPU time without a system call. The host's load does not change that."""
-SILENT_S = 600.0
-"""The guest hangs if it makes no system call for this long."""
-POLL_S = 0.5
 EXIT_S = 5.0
 SLOTS = 4096
-STATUS = struct.Struct("<3Q16s")
 BOOT_SCRIPT = Path(__file__).with_name("guest") / "boot.py"
-
-
-class GuestError(UsageError):
-    """The guest has died or hangs, so its run has no verdict."""
-
-
-class Status(NamedTuple):
-    """``struct replay_status`` of the kernel."""
-
-    calls: int
-    host_pid: int
-    is_sealed: int
-    program: bytes
 
 
 class Machine:
@@ -57,8 +35,6 @@ class Machine:
 
     def __init__(self, kernel: Path, memory_mb: int) -> None:
         self.memory_mb = memory_mb
-        self.is_watched = True
-        """whether a guest without system calls counts as hanging"""
         self._closing = ExitStack()
         try:
             with tempfile.TemporaryDirectory(prefix="splitbrain-guest-") as directory:
@@ -76,7 +52,7 @@ class Machine:
             for name in ("console", "inputs", "status")
         )
         status.truncate(STATUS.size)
-        self._status = self._closing.enter_context(mmap.mmap(status.fileno(), STATUS.size))
+        shared = self._closing.enter_context(mmap.mmap(status.fileno(), STATUS.size))
         self._socket, theirs = socket.socketpair()
         self._closing.enter_context(self._socket)
         for end in (self._socket, theirs):
@@ -95,6 +71,7 @@ class Machine:
                 )
         except OSError as e:
             raise GuestError(f"cannot start {kernel}: {e.strerror}; delete it and build it again") from e
+        self.watchdog = Watchdog(self._process.pid, shared)
         self._closing.callback(self._end)
         most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         with suppress(ProcessLookupError):
@@ -110,7 +87,7 @@ class Machine:
 
     def _end(self) -> None:
         """Kill the kernel. The host then kills its copy and the guest's processes, whose parent has died."""
-        family = self._family()
+        family = self.watchdog.processes()
         self._process.kill()
         self._process.wait()
         until = time.monotonic() + EXIT_S
@@ -148,7 +125,7 @@ class Machine:
     def _read(self, size: int) -> bytes:
         data = bytearray()
         while len(data) < size:
-            self._wait_for_data()
+            self.watchdog.wait_for_data(self.fileno())
             received = b""
             with suppress(ConnectionError):
                 received = self._socket.recv(min(size - len(data), 1 << 20))
@@ -156,48 +133,6 @@ class Machine:
                 raise GuestError(self._cause_of_death())
             data += received
         return bytes(data)
-
-    def _wait_for_data(self) -> None:
-        """Wait until the guest sends something or ends. Raises GuestError if it makes no progress."""
-        waiting = select.poll()
-        waiting.register(self._socket, select.POLLIN)
-        calls, silent_s, cpu_before_s = self.status.calls, 0.0, None
-        while not waiting.poll(POLL_S * 1000):
-            cut_off.check()
-            status = self.status
-            if status.calls != calls or status.is_sealed or not self.is_watched:
-                calls, silent_s, cpu_before_s = status.calls, 0.0, None
-                continue
-            silent_s += POLL_S
-            cpu_before_s = cpu_before_s or self._cpu_s()
-            if self._cpu_s() - cpu_before_s >= SPIN_S:
-                program = one_line(status.program.partition(b"\0")[0].decode(errors="replace"))
-                raise GuestError(
-                    f"`{program}` ran for {SPIN_S:g} CPU seconds without a system call, which stops the guest's "
-                    "time; a program that spins needs `--env process`"
-                )
-            if silent_s >= SILENT_S:
-                raise GuestError(f"the guest made no system call for {SILENT_S:g} s")
-
-    @property
-    def status(self) -> Status:
-        return Status(*STATUS.unpack(self._status))
-
-    def reset_status(self) -> None:
-        self._status[:] = bytes(STATUS.size)
-
-    def _family(self) -> list[psutil.Process]:
-        with suppress(psutil.Error):
-            kernel = psutil.Process(self._process.pid)
-            return [kernel, *kernel.children(recursive=True)]
-        return []
-
-    def _cpu_s(self) -> float:
-        total_s = 0.0
-        for process in self._family():
-            with suppress(psutil.Error):
-                total_s += sum(process.cpu_times()[:2])
-        return total_s
 
     def inputs(self) -> set[str]:
         """Return the host's files and directories that the boot and the latest copy have opened."""

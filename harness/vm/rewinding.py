@@ -47,7 +47,7 @@ def run_at(
         assert recorded is not None
         if changed := guest_file.changed_inputs(recorded, now) + guest_file.newly_read(recorded, now):
             warn(changed)
-        machine.is_watched = False
+        machine.watchdog.is_on = False
         return _converse(machine, _command(planned, command))
 
 

@@ -17,8 +17,9 @@ from harness.storage import guest_file
 from harness.storage.guest_file import GuestRecord
 from harness.storage.store import RESULTS_FILE
 from harness.vm import build, copies, files, inputs
-from harness.vm.machine import GuestError, Machine
+from harness.vm.machine import Machine
 from harness.vm.messages import RUN_DIRECTORY, Kind, Order
+from harness.vm.watchdog import GuestError
 
 USED_MEMORY_SHARE = 0.5
 """A guest takes the host's memory only as it uses it. This share is assumed, to decide how many guests fit."""

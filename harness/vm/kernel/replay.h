@@ -33,7 +33,6 @@ struct replay_order {
 /* The file "status", by which the host sees whether the machine makes progress. */
 struct replay_status {
 	unsigned long long calls;
-	unsigned long long host_pid;
 	unsigned long long is_sealed;
 	char program[16];
 };

@@ -224,7 +224,6 @@ void replay_offer_readings(void)
 	readings->wall_ns = replay_is_skewed() ? 0 : ktime_get_real_ns();
 	readings->used = readings_used;
 	readings->allowed = replay_status->is_sealed ? 0 : READINGS_PER_CALL;
-	replay_status->host_pid = current_mm_id()->pid;
 	memcpy(replay_status->program, current->group_leader->comm, sizeof(replay_status->program));
 }
 
