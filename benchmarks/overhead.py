@@ -97,6 +97,11 @@ def servers(prefix: str) -> Iterator[tuple[psutil.Process, float]]:
                 yield process, sum(process.cpu_times()[:2])
 
 
+def adopt_orphans() -> None:
+    """Become the parent of the descendants that lose theirs, so that their CPU time counts too."""
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+
+
 def children_s() -> float:
     """Wait for all children, including orphans, and return the CPU time of those that have ended so far."""
     with suppress(ChildProcessError):
@@ -131,9 +136,13 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=8)
     parser.add_argument("--only", default="", metavar="REGEX", help="the rows to measure")
     options = parser.parse_args()
-    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # so that the time of orphans counts too
+    adopt_orphans()
     with ExitStack() as stack:
-        roots = {options.commit: stack.enter_context(checkout(options.commit))} if options.commit else {}
+        roots = (
+            {options.commit: stack.enter_context(checkout(options.commit, compiled=True))}
+            if options.commit
+            else {}
+        )
         roots["this tree"] = ROOT
         for root in roots.values():
             subprocess.run(
