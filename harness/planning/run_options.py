@@ -28,7 +28,7 @@ GUEST_MEMORY_RANGE_MB = (256, 1 << 20)
 Links = Literal["inside", "gateway"]
 """Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
 LinkFaults = Literal["netem", "proxies"]
-"""How link faults are injected inside a container's network namespace."""
+"""How link faults are injected inside a node's network namespace."""
 Wake = Literal["in-order", "timers-first"]
 """What a simulated node handles first after a pause: all events in arrival order, or its timers."""
 
@@ -55,6 +55,10 @@ THIRD_PARTY_PROCESSES = Scope(
     lambda spec, sut: spec.has_local_processes and sut.protocol is None,
 )
 GUEST = Scope("in the environment `vm`", lambda spec, _: spec.env == "vm")
+WITH_NETEM = Scope(
+    "to a protocol in Docker, or a third-party system in the environment `vm`",
+    lambda spec, sut: spec.env == ("vm" if sut.adapter else "docker"),
+)
 POLLED = Scope("to third-party systems and Maelstrom nodes", lambda _, sut: "settle_s" not in sut.stated)
 COMPOSE_FILES = Scope("to a Compose file", lambda spec, _: spec.bin is None and is_compose(spec.system))
 WITH_FUNCTIONS = Scope("to runs with drivers or checks", lambda spec, _: bool(spec.functions))
@@ -145,7 +149,7 @@ TRACE_FILES = Option("trace_files", BOOLEAN, default=False, scope=THIRD_PARTY_PR
 BASE_IMAGE: Option[str | None] = Option("base_image", IMAGE_NAME, None, DOCKER)
 IMAGE: Option[str | None] = Option("image", IMAGE_NAME, None, THIRD_PARTY_IN_DOCKER)
 LINKS: Option[Links | None] = Option("links", _choice(Links), None, PROTOCOL_IN_DOCKER)
-LINK_FAULTS: Option[LinkFaults] = Option("link_faults", _choice(LinkFaults), "proxies", PROTOCOL_IN_DOCKER)
+LINK_FAULTS: Option[LinkFaults] = Option("link_faults", _choice(LinkFaults), "proxies", WITH_NETEM)
 REPLY_PATTERN: Option[str | None] = Option("reply_pattern", PATTERN, None, REAL_CLUSTERS)
 VARIABLES: Option[list[str]] = Option(
     "guest_variables",

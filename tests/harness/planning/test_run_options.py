@@ -77,7 +77,7 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         (
             {"env": "vm", "system": "redis"},
             {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}
-            | {"guest_variables", "guest_memory_mb", "guest_seed"},
+            | {"guest_variables", "guest_memory_mb", "guest_seed", "link_faults"},
         ),
         (
             {"env": "docker", "system": "redis", "always": ["checks.py:sound"]},

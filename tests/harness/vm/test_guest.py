@@ -19,7 +19,7 @@ from checkers import history
 from harness.planning.spec import SECOND
 from harness.running.replay import load_spec
 from harness.storage import guest_file
-from harness.vm import copies, machine
+from harness.vm import copies, watchdog
 from tests.command_line import Call, refused
 from tests.text import mentions
 
@@ -99,7 +99,7 @@ def test_a_rewind_reads_data_that_a_power_loss_would_affect(call: Call) -> None:
 
 
 def test_a_program_that_spins_has_no_verdict(call: Call, monkeypatch) -> None:
-    monkeypatch.setattr(machine, "SPIN_S", 2.0)
+    monkeypatch.setattr(watchdog, "SPIN_S", 2.0)
     results = json.loads((run(call, "--arg=spin", code=2) / "results.json").read_text())["results"]
     assert mentions(results[0]["why"], "python3", "system call")
 
@@ -166,3 +166,18 @@ def test_a_clock_fault_reaches_a_go_program(call: Call) -> None:
     assert called.code == 0, called
     log = Path("store/latest/nodes/n0/stderr.log").read_text()
     assert all(f"2027-01-01T00:{minute}" in log.replace(" ", "T") for minute in ("01", "06"))
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("etcd")
+def test_netem_delays_the_packets_between_nodes(call):
+    fault = {"start_ms": 1000, "stop_ms": 4000, "family": "link", "shape": "delay", "target": "all"}
+    fault["parameters"] = {"delay_us": 100_000, "jitter_us": 0}
+    Path("faults.json").write_text(json.dumps({"format": 1, "faults": [fault]}))
+    flags = ("--time-limit=6", "--schedule=faults.json", "--option=link_faults=netem", "--seed=1")
+    called = call("test", "--system=etcd", "--nodes=3", *BRIEF, *flags)
+    assert called.code == 0, called
+    summary = json.loads(Path("store/latest/results.json").read_text())["summary"]
+    assert summary["world"]["means"] == {"link": "netem"}
+    assert summary["bite"]["link"]["bit"] == 1
+    assert "\nidentical:" in call("replay", "latest").out
