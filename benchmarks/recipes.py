@@ -7,7 +7,7 @@ failure, so that every recipe has its chance. No run writes files, and preparati
 built-in protocols and those in ``benchmarks/protocols/`` and ``examples/`` by default.
 
 *Bugs* counts those that a recipe found, *first* those that it found before any other, and *only* those that no other
-found. A derived run counts for its own recipe, not for its parent's. Only the gate makes focused runs.
+found. Only the gate makes focused runs.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from benchmarks.earlier import ROOT
 from harness.campaigns.limits import SpentError, within
 from harness.diagnosis.severity import signs
 from harness.hunting import generate_long_run, short_recipes
+from harness.hunting.corpus import Corpus
 from harness.hunting.execute_short_runs import BROKEN, LIMITS, batch
-from harness.hunting.frontier import Frontier
 from harness.hunting.preparation import prepare
 from harness.hunting.simulated_scheduler import LONG_SHARE
 from harness.hunting.space import SearchSpace
@@ -45,9 +45,9 @@ COUNTS = ("runs", "failed", "bugs", "first", "only")
 
 def short_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, float]]:
     """Execute a series of short runs. Yield each one's recipe, whether it failed, and its CPU time."""
-    frontier = Frontier()
+    corpus = Corpus()
     for seed in count(first):
-        made = batch(space, range(seed, seed + 1), frontier)
+        made = batch(space, range(seed, seed + 1), corpus)
         [recipe] = made.totals.recipes
         if any(sign == BROKEN for _, sign in made.failed):
             print(f"the harness failed in a {recipe} run of {space.base.bug}, seed {seed}", flush=True)

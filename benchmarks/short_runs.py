@@ -81,13 +81,14 @@ class Version:
         return not node.__file__.endswith(".py")
 
     def begin(self, system: str) -> None:
-        self._space, self._frontier = prepare(RunSpec(system=system)).space, None
+        self._space, self._corpus = prepare(RunSpec(system=system)).space, None
         self.hunt(WARM_UP)
-        self._frontier = None
+        self._corpus = None
 
     def hunt(self, seeds: range) -> None:
         stated = () if hasattr(self._space, "stated") else (frozenset(),)  # an argument before 0.7.0
-        self._frontier = execute_short_runs.batch(self._space, *stated, seeds, self._frontier).frontier
+        made = execute_short_runs.batch(self._space, *stated, seeds, self._corpus)
+        self._corpus = made.corpus if hasattr(made, "corpus") else made.frontier  # its name until 0.7.0
 
     def repeat(self, specs: list[bytes]) -> None:
         with seldom_collecting():

@@ -34,8 +34,8 @@ import msgspec
 from benchmarks.earlier import ROOT, checkout
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
+from harness.hunting.corpus import Corpus
 from harness.hunting.execute_short_runs import batch
-from harness.hunting.frontier import Frontier
 from harness.hunting.space import SearchSpace, search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -95,27 +95,27 @@ def short_runs(commit: str, seconds: float) -> None:
             )
 
 
-def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier, size: int = BATCH) -> Frontier:
-    """Make the next batch of a series, as a hunt does, which sends the frontier to a worker and back."""
+def go_on(space: SearchSpace, totals: ShortRuns, corpus: Corpus, size: int = BATCH) -> Corpus:
+    """Make the next batch of a series, as a hunt does, which sends the corpus to a worker and back."""
     began = time.process_time()
-    made = batch(space, range(totals.runs, totals.runs + size), sent(frontier))
-    frontier = sent(made.frontier)
+    made = batch(space, range(totals.runs, totals.runs + size), sent(corpus))
+    corpus = sent(made.corpus)
     made.totals.cpu_s = time.process_time() - began
     totals.add(made.totals)
     for failed, sign in made.failed:
         print(f"invalid: {sign} {msgspec.json.encode(failed.spec).decode()}", flush=True)
-    return frontier
+    return corpus
 
 
-def sent(frontier: Frontier) -> Frontier:
-    received: Frontier = pickle.loads(pickle.dumps(frontier))
+def sent(corpus: Corpus) -> Corpus:
+    received: Corpus = pickle.loads(pickle.dumps(corpus))
     return received
 
 
 def in_turns(system: str, earlier: Path, seconds: float) -> tuple[float, float]:
     """Return the runs a second of the earlier hunt, and the short runs a second of this one."""
     space, totals, runs, spent_s = search_space(RunSpec(system=system)), ShortRuns(), 0, 0.0
-    command, frontier = [sys.executable, "-c", EARLIER, system], Frontier()
+    command, corpus = [sys.executable, "-c", EARLIER, system], Corpus()
     with subprocess.Popen(
         command, cwd=earlier, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as other:
@@ -129,15 +129,15 @@ def in_turns(system: str, earlier: Path, seconds: float) -> tuple[float, float]:
                 continue
             runs, spent_s = runs + int(made), spent_s + float(took_s)
             while totals.cpu_s < turn * seconds / TURNS / 2:
-                frontier = go_on(space, totals, frontier)
+                corpus = go_on(space, totals, corpus)
     return runs / spent_s, totals.telling / totals.cpu_s
 
 
 def memory(runs: int) -> None:
-    space, totals, frontier = search_space(RunSpec()), ShortRuns(), Frontier()
+    space, totals, corpus = search_space(RunSpec()), ShortRuns(), Corpus()
     for tenth in range(1, 11):
         while totals.runs < runs * tenth // 10:
-            frontier = go_on(space, totals, frontier, MEMORY_BATCH)
+            corpus = go_on(space, totals, corpus, MEMORY_BATCH)
         print(f"{resident_mb():4} MB after {totals.verdicts}", flush=True)
 
 

@@ -6,6 +6,7 @@ them was the first to have. A long chain of coincidences is thus found link by l
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable
 from enum import Enum
 from typing import NamedTuple
@@ -46,7 +47,6 @@ class Origin(NamedTuple):
 
     recipe: str
     seed: int
-    may_add_faults: bool
 
 
 class Lead(msgspec.Struct, array_like=True, gc=False):
@@ -57,7 +57,6 @@ class Lead(msgspec.Struct, array_like=True, gc=False):
     steps: int
     us: int
     node: str
-    message: str
 
     def spec(self) -> RunSpec:
         return msgspec.msgpack.decode(self.run, type=RunSpec)
@@ -73,7 +72,7 @@ class Feature(msgspec.Struct, array_like=True):
 
 
 class Corpus:
-    """The features of a series of short runs."""
+    """What a series of short runs has shown: its rates of messages, and in a hunt of a change its features."""
 
     def __init__(self) -> None:
         self.features: dict[Kind, dict[Hashable, Feature]] = {kind: {} for kind in Kind}
@@ -82,6 +81,15 @@ class Corpus:
         """how many runs have executed a changed statement"""
         self.compared = self.differing = 0
         """how many runs were compared with the base, and in how many it would have acted differently"""
+        self.sent: Counter[str] = Counter()
+        """how many messages of each type were sent, in the runs that are not in rounds"""
+        self.recoveries = 0.0
+        """how long these runs lasted together, in recovery times"""
+
+    @property
+    def rates(self) -> dict[str, float]:
+        """How many messages of each type a run sends in one recovery time."""
+        return {tag: count / self.recoveries for tag, count in self.sent.items()}
 
     @property
     def seldom_differs(self) -> bool:

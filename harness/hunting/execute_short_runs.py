@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import nullcontext, suppress
 
 import msgspec
@@ -18,23 +18,22 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
+from harness.hunting.corpus import Corpus
 from harness.hunting.focus import is_compared
-from harness.hunting.frontier import Frontier, Start
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import message_types, usual_short_run
-from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX
 from harness.hunting.recipe import Draft, Generated, generate
 from harness.hunting.settings import varied_settings
 from harness.hunting.short_recipes import RECIPES
-from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
 from harness.hunting.watch import Watch
 from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import rounds_of
-from harness.planning.spec import MS, RunSpec
+from harness.planning.spec import RunSpec
 from harness.running.run import Recording, bite_counts
 from harness.sim.environment import seldom_collecting
+from harness.sim.step_faults import tag_of
 from nemeses.types import request, step
 
 LIMITS = Limits(real_s=60)
@@ -48,7 +47,7 @@ class Made(msgspec.Struct):
     """The result of a batch. ``failed`` has pairs of a run and its worst anomaly, as ``checker:type``."""
 
     totals: ShortRuns
-    frontier: Frontier
+    corpus: Corpus
     failed: list[tuple[Generated, str]] = []
     arcs: code_coverage.Arcs = {}
     elapsed_s: float = 0.0
@@ -61,7 +60,7 @@ class Made(msgspec.Struct):
 def batch(
     space: SearchSpace,
     seeds: range,
-    frontier: Frontier | None = None,
+    corpus: Corpus | None = None,
     *,
     first: bool = False,
     measure: bool = False,
@@ -70,20 +69,20 @@ def batch(
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
-    Each seed chooses one of ``RECIPES``. A run that is derived from an earlier one keeps the seed of that one.
-    ``frontier`` is that of the batch before, if this one continues a series. No run begins after ``limit_s``.
+    Each seed chooses one of ``RECIPES``. A branch of an earlier run keeps the seed of that one.
+    ``corpus`` is that of the batch before, if this one continues a series. No run begins after ``limit_s``.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
 
     With the version ``base``, many runs are directed at what has changed since then (focus.py).
     """
-    made = Made(ShortRuns(), frontier or Frontier())
+    made = Made(ShortRuns(), corpus or Corpus())
     began, started = time.process_time(), time.monotonic()
     files = code_coverage.sources(space) if measure else {}
     with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
-            _execute(Draft(space, Streams(seed), usual_short_run, made.frontier), made, base)
+            _execute(Draft(space, Streams(seed), usual_short_run, made.corpus), made, base)
             if (first and made.failed) or time.monotonic() - started > limit_s:
                 break
             if base is not None and ABORTED in made.totals.unknowns:  # the change may hang in every run
@@ -105,9 +104,9 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     try:
         watch = None
         if base is not None:
-            compares = is_compared(made.frontier.corpus, draws, is_focused=draft.origin is not None)
+            compares = is_compared(made.corpus, draws, is_focused=draft.origin is not None)
             watch = Watch(run.spec, draft.origin or run.origin, base if compares else None)
-        sign = _explored(run.spec, draft.new_ms, made, draws, watch)
+        sign = _explored(run.spec, made, draws, watch)
     except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
         sign = BROKEN
     if sign is not None:
@@ -116,40 +115,25 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     add_counts(made.totals.settings, varied_settings(draft.space, run.spec))
 
 
-def _explored(
-    spec: RunSpec, new_ms: int | None, made: Made, draws: Stream, watch: Watch | None = None
-) -> str | None:
-    """Execute a short run, and add what it reached from ``new_ms`` on to the frontier. Return its worst anomaly.
-
-    With None, no run is derived from this one.
-    """
+def _explored(spec: RunSpec, made: Made, draws: Stream, watch: Watch | None) -> str | None:
+    """Execute a short run, and add what it showed to the corpus. Return its worst anomaly."""
     planned = make_plan(spec)
-    situations, recording = Situations(planned.sut), Recording(planned, None)
-    planned.on_message = situations.sent
+    recording = Recording(planned, None)
+    kinds: list[type] = []
+    planned.on_message = lambda _time, _node, message: kinds.append(type(message))
     planned.on_step = None if watch is None else watch.step
-    sign = _counted(planned, recording, situations, made.totals)
-    sent = situations.messages()
+    sign = _counted(planned, recording, made.totals)
+    sent = Counter({tag_of(kind): count for kind, count in Counter(kinds).items()})
     if rounds_of(spec) is None:  # time jumps in rounds, so they say nothing about the rates of messages
-        made.frontier.sent += sent
-        made.frontier.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
+        made.corpus.sent += sent
+        made.corpus.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
     if watch is not None and watch.differs:
         made.differing.add(spec.seed)
-    if sign is not None:
-        return sign
-    origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-    if watch is not None:
-        watch.add_to(made.frontier.corpus, origin_ns, draws)
-    if new_ms is not None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
-        new = range(new_ms, RECOVERIES_MAX * spec.short_ns // MS)
-        made.frontier.add(spec, situations, origin_ns, new, draws)
-        if early := next(_early_acknowledgements(planned, recording.history, situations), None):
-            op, unsynced = early
-            run, ms = msgspec.msgpack.encode(spec), (op.time - origin_ns) // MS
-            made.frontier.challenge(
-                op.f, spec.seed, Start(run, len(situations), ms, unsynced[0], "", (), unsynced)
-            )
+    if watch is not None and sign is None:
+        origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
+        watch.add_to(made.corpus, origin_ns, draws)
     return sign
 
 
@@ -161,29 +145,12 @@ def _points(history: Sequence[Op]) -> Iterator[str]:
             yield from (f"{name} {s['message']}" for s in fault.evidence.get("strikes", ()) if "message" in s)
 
 
-def _early_acknowledgements(
-    planned: Plan, history: Iterable[Op], situations: Situations
-) -> Iterator[tuple[Op, tuple[str, ...]]]:
-    """Yield each write during which a majority of a quorum system synced nothing, with these nodes."""
-    nodes, syncs = planned.spec.member_names(), situations.syncs()
-    if not syncs or planned.spec.spares or 2 * planned.sut.may_fail(len(nodes)) >= len(nodes):
-        return
-    invoked: dict[object, int] = {}
-    for op in history:
-        if op.type == "invoke":
-            invoked[op.process] = op.time
-        elif op.type == "ok" and op.f not in planned.workload.reads:
-            synced = {node for time, node in syncs if invoked[op.process] <= time <= op.time}
-            if 2 * len(synced) < len(nodes):
-                yield op, tuple(node for node in nodes if node not in synced)
-
-
-def _counted(planned: Plan, recording: Recording, situations: Situations, totals: ShortRuns) -> str | None:
+def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | None:
     """Execute a short run and add it to ``totals``. Return its worst anomaly if it is invalid."""
     spec = planned.spec
     try:
         with within(LIMITS):
-            recording.make(None, situations.observe)
+            recording.make(None)
             results = recording.results()
     except SpentError as e:
         totals.count_unknown(ABORTED, Reason(1, spec.seed, str(e)))

@@ -13,9 +13,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.hunting.corpus import Corpus, Feature, Kind, Lead
-from harness.hunting.frontier import Start
 from harness.hunting.generate_stepped_run import branched_run
-from harness.hunting.mutate_run import FAULTS_MAX, derived_run
 from harness.hunting.recipe import Draft, Generated, Recipe, generate
 from harness.hunting.settings import varied_settings
 from harness.planning.random_streams import Stream, Streams
@@ -28,7 +26,7 @@ SEEDS_MAX = 40
 """how many runs are generated in search of one that varies a setting"""
 CANDIDATES = 12
 """how many runs are generated in search of one that resembles the leads"""
-EXTENDED_PPM = 600_000
+BRANCHED_PPM = 600_000
 """the share of the focused runs that go on from their lead, if they can"""
 RECOVERIES_MAX = 14
 """No run goes on from a later step than this many recovery times, because it must first repeat all earlier ones."""
@@ -41,9 +39,9 @@ def is_compared(corpus: Corpus, draws: Stream, *, is_focused: bool) -> bool:
     return (may_reach and corpus.seldom_differs) or draws.chance(SAMPLE_PPM)
 
 
-def _other_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> tuple[Generated, Draft]:
-    other = Draft(draft.space, Streams(draws.below(1 << 31)), draft.make_usual, draft.frontier)
-    return generate(recipes, other), other
+def _other_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> Generated:
+    other = Draft(draft.space, Streams(draws.below(1 << 31)), draft.make_usual, draft.corpus)
+    return generate(recipes, other)
 
 
 def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec | None:
@@ -53,9 +51,8 @@ def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> 
     """
     name = draws.choice(draft.space.focused_settings)
     for _ in range(SEEDS_MAX):
-        run, other = _other_run(recipes, draft, draws)
+        run = _other_run(recipes, draft, draws)
         if varied_settings(draft.space, run.spec).get(name):
-            draft.new_ms = other.new_ms
             draft.origin = run.origin
             return run.spec
     return None
@@ -63,7 +60,7 @@ def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> 
 
 def focused_ppm(draft: Draft) -> int:
     """Return the share of the runs that follow leads, which is greatest if few runs differ from the base."""
-    corpus = draft.frontier.corpus
+    corpus = draft.corpus
     if corpus.rare(Kind.DIFFERENCE) and corpus.seldom_differs:
         return 700_000
     if any(map(corpus.rare, Kind)):
@@ -73,37 +70,31 @@ def focused_ppm(draft: Draft) -> int:
 
 def focused_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec:
     """Return a run that goes on from a lead, repeats it with another seed, or is a similar one of ``recipes``."""
-    feature = draft.frontier.corpus.choose(draws)
+    feature = draft.corpus.choose(draws)
     lead = draws.choice(feature.leads)
     draft.origin = lead.origin
-    if lead.origin.may_add_faults and draws.chance(EXTENDED_PPM) and (spec := _extended(draft, lead, draws)):
-        return spec
     parent = lead.spec()
+    if draws.chance(BRANCHED_PPM) and (spec := _branch(draft, parent, lead, draws)):
+        return spec
     if parent.short_ns and draws.below(2):
         return replace(parent, seed=draft.streams.seed)
     same = [recipe._replace(share_ppm=None) for recipe in recipes if recipe.name == lead.origin.recipe]
-    candidates = [_other_run([*same, *recipes], draft, draws)[0] for _ in range(CANDIDATES)]
+    candidates = [_other_run([*same, *recipes], draft, draws) for _ in range(CANDIDATES)]
     run = most_similar(candidates, feature)
     draft.origin = run.origin
     return run.spec
 
 
-def _extended(draft: Draft, lead: Lead, draws: Stream) -> RunSpec | None:
-    """Return a run with other faults from the lead's step on, or from a little earlier; None if none fits."""
-    parent = lead.spec()
+def _branch(draft: Draft, parent: RunSpec, lead: Lead, draws: Stream) -> RunSpec | None:
+    """Return a run with other steps from the lead's on, or from a little earlier. Only a run in rounds can branch."""
+    if rounds_of(parent) is None:
+        return None
     recovery_us = parent.short_ns // 1_000
     us = lead.us if draws.below(4) else max(0, lead.us - draws.below(recovery_us))
     if us > RECOVERIES_MAX * recovery_us:
         return None
-    if rounds_of(parent) is not None:
-        end_us = round(parent.time_limit * 1e6)
-        return branched_run(draft.space, parent, min(us + 1, end_us), draws, lead.node)
-    if len(parent.faults) > FAULTS_MAX:
-        return None
-    start = Start(lead.run, 0, us // 1_000, lead.node, lead.message, ())
-    spec = derived_run(draft.space, start, draws, calm_ppm=0)  # the lead needs its earlier faults
-    draft.new_ms = us // 1_000 if spec else None
-    return spec
+    end_us = round(parent.time_limit * 1e6)
+    return branched_run(draft.space, parent, min(us + 1, end_us), draws, lead.node)
 
 
 def most_similar(candidates: Sequence[Generated], feature: Feature) -> Generated:

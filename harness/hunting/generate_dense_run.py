@@ -49,7 +49,7 @@ DENSE_STREAM = "kind"
 
 def dense_ppm(draft: Draft) -> int:
     """Return the share of dense runs. Invariants report a faulty step before it does harm, so small runs suffice."""
-    if not draft.frontier.recoveries or step.FAMILY.name not in draft.space.faults:
+    if not draft.corpus.recoveries or step.FAMILY.name not in draft.space.faults:
         return 0
     system = draft.space.system
     return 100_000 if system.has_custom_invariants else 800_000

@@ -145,11 +145,6 @@ def usual_short_run(space: SearchSpace, streams: Streams) -> RunSpec:
     )
 
 
-def _fresh(draft: Draft, _: Stream) -> RunSpec:
-    draft.new_ms = 0
-    return draft.usual
-
-
 def _may_have_long_tail(draft: Draft) -> bool:
     system, spec = draft.space.system, draft.usual
     return (
@@ -167,7 +162,7 @@ def _with_long_tail(draft: Draft, draws: Stream) -> RunSpec:
 
     The leader is cut off and flooded with writes, while the others commit just enough for a snapshot.
     """
-    space, spec = draft.space, _fresh(draft, draws)
+    space, spec = draft.space, draft.usual
     recovery_ms = spec.short_ns // MS
     cut_ms, down_ms = recovery_ms, draws.between(recovery_ms, 3 * recovery_ms // 2)
     crash_ms = cut_ms + down_ms + draws.between(recovery_ms // 2, recovery_ms)
@@ -192,8 +187,8 @@ def _with_long_tail(draft: Draft, draws: Stream) -> RunSpec:
 
 
 FRESH_RECIPES = (
-    Recipe("long-tail", _with_long_tail, 100_000, _may_have_long_tail, stream="short", gives_leads=True),
-    Recipe("fresh", _fresh, gives_leads=True),
+    Recipe("long-tail", _with_long_tail, 100_000, _may_have_long_tail, stream="short"),
+    Recipe("fresh", lambda draft, _: draft.usual),
 )
 
 

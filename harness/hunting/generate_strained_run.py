@@ -1,7 +1,6 @@
 """Generates the short runs that strain a protocol's assumptions about time: large values on slow links, and drift.
 
-Both conditions outlast the faults, and the system must serve in spite of them. No run is derived from one with drift,
-because further faults could take it beyond what the system tolerates.
+Both conditions outlast the faults, and the system must serve in spite of them.
 """
 
 from __future__ import annotations

@@ -23,5 +23,4 @@ def tampered_run(draft: Draft, draws: Stream) -> RunSpec | None:
         stop_ms=round(spec.time_limit * 1000),
         parameters={"share_ppm": draws.choice((300_000, 1_000_000))},
     )
-    draft.new_ms = 0
     return replace(spec, faults=[tamper, *(fault for fault in spec.faults if fault not in lies)])

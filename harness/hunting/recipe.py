@@ -9,8 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.hunting.corpus import Origin
-from harness.hunting.frontier import Frontier
+from harness.hunting.corpus import Corpus, Origin
 from harness.hunting.real_state import RealState
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
@@ -27,10 +26,8 @@ class Draft:
     space: SearchSpace
     streams: Streams
     make_usual: Callable[[SearchSpace, Streams], RunSpec]
-    frontier: Frontier = field(default_factory=Frontier)
-    """what the earlier short runs of the series have reached"""
-    new_ms: int | None = None
-    """If further runs may be derived from this one, its recipe sets this to the time from which it is new."""
+    corpus: Corpus = field(default_factory=Corpus)
+    """what the earlier short runs of the series have shown"""
     hunt: RealState = field(default_factory=RealState)
     """on real clusters, what the hunt has done so far"""
     origin: Origin | None = None
@@ -54,8 +51,6 @@ class Recipe(NamedTuple):
     """the fields of a run that it must set. It is skipped if the user has fixed one of them"""
     stream: str = ""
     """the stream for its share and ``build``, if it has none of its own. Another name gives seeds other runs"""
-    gives_leads: bool = False
-    """whether the gate may add faults to its runs, where these meet the change (focus.py)"""
 
     def is_possible(self, draft: Draft) -> bool:
         return draft.space.stated.isdisjoint(self.sets) and self.applies(draft)
@@ -72,11 +67,10 @@ class Generated(NamedTuple):
 
     recipe: str
     spec: RunSpec
-    gives_leads: bool = False
 
     @property
     def origin(self) -> Origin:
-        return Origin(self.recipe, self.spec.seed, self.gives_leads)
+        return Origin(self.recipe, self.spec.seed)
 
 
 def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
@@ -89,7 +83,7 @@ def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
         if is_chosen and (spec := recipe.build(draft, draws)):
             if "op_timeout" in draft.space.stated:
                 spec.op_timeout = draft.space.base.op_timeout
-            return Generated(recipe.name, upgrading(draft.space, spec), recipe.gives_leads)
+            return Generated(recipe.name, upgrading(draft.space, spec))
     raise AssertionError("no recipe gave a run")
 
 

@@ -15,7 +15,6 @@ from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
 from harness.hunting.generate_tampered_run import tampered_run
-from harness.hunting.mutate_run import derived_run
 from harness.hunting.recipe import Draft, Recipe
 from harness.hunting.space import drifts_as_byzantine, tampers
 from harness.planning.random_streams import Stream
@@ -26,19 +25,11 @@ CLIENTS = ("rate", "time_limit", "concurrency", "op_timeout")
 
 
 def _dense(draft: Draft, _: Stream) -> RunSpec:
-    return dense_run(draft.space, draft.streams.seed, draft.frontier.rates)
-
-
-def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
-    start = draft.frontier.choose(draws)
-    if start and (spec := derived_run(draft.space, start, draws)):
-        draft.new_ms = start.ms
-        return spec
-    return None
+    return dense_run(draft.space, draft.streams.seed, draft.corpus.rates)
 
 
 def _focused(draft: Draft, draws: Stream) -> RunSpec:
-    independent = [recipe for recipe in RECIPES if recipe.name not in ("focused", "setting", "derived")]
+    independent = [recipe for recipe in RECIPES if recipe.name not in ("focused", "setting")]
     return focused_run(independent, draft, draws)
 
 
@@ -48,33 +39,15 @@ def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
 
 
 RECIPES = (
-    Recipe(
-        "large-values",
-        heavy_run,
-        12_000,
-        may_be_heavy,
-        sets=("op_timeout",),
-        stream="strained",
-        gives_leads=True,
-    ),
+    Recipe("large-values", heavy_run, 12_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", _focused, focused_ppm, stream="derive"),
-    Recipe(
-        "setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings), gives_leads=True
-    ),
-    Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS, gives_leads=True),
-    Recipe("many-items", run_with_many_items, 8_000, may_be_overloaded, sets=CLIENTS, gives_leads=True),
-    Recipe("mixed-sizes", run_with_mixed_sizes, 40_000, may_have_mixed_sizes, sets=CLIENTS, gives_leads=True),
-    Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space), gives_leads=True),
-    Recipe(
-        "steps",
-        stepped_run,
-        stepped_ppm,
-        may_be_stepped,
-        sets=CLIENTS,
-        gives_leads=True,
-    ),
-    Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
-    Recipe("derived", _derived, 700_000, stream="derive", gives_leads=True),
+    Recipe("setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings)),
+    Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS),
+    Recipe("many-items", run_with_many_items, 8_000, may_be_overloaded, sets=CLIENTS),
+    Recipe("mixed-sizes", run_with_mixed_sizes, 40_000, may_have_mixed_sizes, sets=CLIENTS),
+    Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space)),
+    Recipe("steps", stepped_run, stepped_ppm, may_be_stepped, sets=CLIENTS),
+    Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM),
     *FRESH_RECIPES,
 )

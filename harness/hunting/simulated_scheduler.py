@@ -13,8 +13,8 @@ from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.hunting import code_coverage, execute_short_runs
+from harness.hunting.corpus import Corpus
 from harness.hunting.display import HuntProgress
-from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import long_run
 from harness.hunting.preparation import Prepared
 from harness.hunting.recipe import Generated
@@ -27,7 +27,7 @@ BATCH = 50
 RUNS_MIN = 2 * BATCH
 """A hunt with fewer short runs finishes its batches even if its time is up, so that it can give a verdict."""
 SERIES = 100_000
-"""short runs in a series, whose batches follow one another and share a frontier"""
+"""short runs in a series, whose batches follow one another and share a corpus"""
 SERIES_AT_ONCE = 8
 """a stated number of short runs is divided into this many series, so that several workers can take part"""
 SERIES_MIN = 500
@@ -68,8 +68,8 @@ class SimulatedScheduler(Scheduler):
             self._short_max = SHORT_PER_LONG * bounds.runs
         self._short_begun = 0
         """how many short runs belong to the series that have begun"""
-        self._series: deque[tuple[range, Frontier | None]] = deque()
-        """the series that wait for a worker, as their remaining seeds and their frontier"""
+        self._series: deque[tuple[range, Corpus | None]] = deque()
+        """the series that wait for a worker, as their remaining seeds and their corpus"""
         self._continued: dict[str, range] = {}
         """the name of a batch in progress -> the seeds of its series after it"""
         self._batches = 0
@@ -127,7 +127,7 @@ class SimulatedScheduler(Scheduler):
 
     def _batch(self, search_s: float) -> Batch:
         """Return the next batch of a series that waits, or the first of a new one."""
-        seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
+        seeds, corpus = self._series.popleft() if self._series else (self._new_series(), None)
         name = f"{SHORT} runs from seed {seeds[0]}"
         self._continued[name] = seeds[self._batch_runs :]
         self._batches += 1
@@ -137,7 +137,7 @@ class SimulatedScheduler(Scheduler):
             execute_short_runs.batch,
             self.space,
             seeds[: self._batch_runs],
-            frontier,
+            corpus,
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
             measure=self._goal.base is None and self._batches % MEASURED == self._first_measured,
             base=self._goal.base,
@@ -168,7 +168,7 @@ class SimulatedScheduler(Scheduler):
         self._is_stopped |= self._goal.stops(batch, result)
         self.progress.counted(self.short)
         if seeds := self._continued.pop(batch.name):
-            self._series.append((seeds, result.frontier))
+            self._series.append((seeds, result.corpus))
 
     def short_run_failed(self, run: Generated, sign: str) -> None:
         """Have a run repeated with files, unless enough of its kind have been."""

@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Hashable
+from collections.abc import Hashable
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.hunting.corpus import Corpus, Kind, Lead, Origin
-from harness.hunting.situations import Moment
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import value_profile
 from harness.sim.shadow import Shadow, event_name
-from harness.sim.step_faults import tag_of
-from nodes.kernel import Send, Start
+from nodes.kernel import Start
 
 STATE_STEPS = 80
 """States are compared after this many steps, after a recovery, and after a new path through the change."""
 MOMENTS_MAX = 12
 """how many steps with one feature are kept"""
+
+
+class Moment(msgspec.Struct, frozen=True, gc=False):
+    """A time at which a node took a step."""
+
+    time_ns: int
+    node: str
 
 
 class Watch:
@@ -54,14 +59,14 @@ class Watch:
             shadow.step(time_ns, node, core, event, effects, now)
             for found in shadow.differences[known:]:
                 kind = found.event, found.only_own, found.only_other
-                self._differences[kind].append(_moment(time_ns, node, effects, found.only_own))
+                self._differences[kind].append(Moment(time_ns, node))
         paths = len(self._paths)
         if value_profile.recent and core is not None:
-            self._add_cases(_moment(time_ns, node, effects), event)
+            self._add_cases(Moment(time_ns, node), event)
         is_due = self._steps % STATE_STEPS == 0 or (type(event) is Start and event.recovered)
         if shadow is not None and (is_due or len(self._paths) > paths):
             for field in shadow.differing_fields(node, core):
-                self._fields.setdefault(field, [_moment(time_ns, node, effects)])
+                self._fields.setdefault(field, [Moment(time_ns, node)])
         value_profile.recent.clear()
 
     def _add_cases(self, moment: Moment, event: Any) -> None:
@@ -89,15 +94,8 @@ class Watch:
             for key, moments in features.items():
                 at = draws.choice([one for one in moments if one.time_ns < end_ns] or moments)
                 us = max(0, (at.time_ns - origin_ns) // 1_000)
-                corpus.add(kind, key, Lead(run, self._origin, self._steps, us, at.node, at.message), draws)
+                corpus.add(kind, key, Lead(run, self._origin, self._steps, us, at.node), draws)
 
 
 def _sign(value: int) -> int:
     return (value > 0) - (value < 0)
-
-
-def _moment(time_ns: int, node: str, effects: Any, differing: Container[str] = ()) -> Moment:
-    """Return the moment of a step, with one of its messages: if possible one that the base would not have sent."""
-    sent = [tag_of(type(effect.message)) for effect in effects or () if type(effect) is Send]
-    tags = [tag for tag in sent if f"send {tag}" in differing] if differing else ()
-    return Moment(time_ns, node, (tags or sent or [""])[0], ())

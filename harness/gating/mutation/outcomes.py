@@ -57,7 +57,7 @@ def outcome_of(mutant: Mutant, seen: Sightings, search: Search | None) -> Outcom
         return Outcome(State.NOT_TRIED, "not tried: too little time")
     survived = f"survived {count(search.runs, 'run')}"
     if actions := ", ".join([*search.differences()][:ACTIONS_MAX]):
-        text = f"{survived}, although it acted differently in at least {search.frontier.corpus.differing} ({actions})"
+        text = f"{survived}, although it acted differently in at least {search.corpus.differing} ({actions})"
         return Outcome(State.DIFFERED, text, search.differs_in_replay)
     return Outcome(State.NO_DIFFERENCE, f"{survived}, and sent and stored the same")
 

@@ -18,14 +18,12 @@ from harness.campaigns.limits import SpentError, within
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.gating.origin import in_version, signs_of
-from harness.hunting.corpus import Kind, Origin
+from harness.hunting.corpus import Corpus, Kind, Origin
 from harness.hunting.execute_short_runs import LIMITS, batch
-from harness.hunting.frontier import Frontier
 from harness.hunting.space import SearchSpace
 from harness.hunting.watch import Watch
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
-from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.running.run import Recording
@@ -54,7 +52,7 @@ class Search:
     seed: int
     ignored: set[str]
     """the failures that the unmutated code has too"""
-    frontier: Frontier = field(default_factory=Frontier)
+    corpus: Corpus = field(default_factory=Corpus)
     runs: int = 0
     new_runs: int = 0
     conclusive: int = 0
@@ -78,7 +76,7 @@ class Search:
 
     def differences(self) -> Iterator[str]:
         """Yield the actions, such as ``send vote``, in which the mutant differed from the original."""
-        found = self.frontier.corpus.features[Kind.DIFFERENCE]
+        found = self.corpus.features[Kind.DIFFERENCE]
         kinds = (
             kind for kind in sorted(found, key=lambda kind: -found[kind].runs) if isinstance(kind, tuple)
         )
@@ -92,7 +90,7 @@ class Search:
         except UsageError:
             self.error = "it does not load"
             return self
-        corpus = self.frontier.corpus
+        corpus = self.corpus
         corpus.compared = max(corpus.compared, COMPARED_RUNS)
         while self.cpu_s < cpu_s and not self.is_over:
             began = time.process_time()
@@ -110,7 +108,7 @@ class Search:
         return self
 
     def _replay(self, spec: RunSpec) -> None:
-        watch = Watch(spec, Origin("", spec.seed, may_add_faults=rounds_of(spec) is not None), self.original)
+        watch = Watch(spec, Origin("", spec.seed), self.original)
         try:
             planned = make_plan(spec)
             planned.on_step = watch.step
@@ -130,11 +128,11 @@ class Search:
             self._check(spec, found[0])
             return
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        watch.add_to(self.frontier.corpus, origin_ns, Streams(self.seed + self.runs).stream("derive"))
+        watch.add_to(self.corpus, origin_ns, Streams(self.seed + self.runs).stream("derive"))
 
     def _explore(self, space: SearchSpace) -> None:
         seed = self.seed + self.new_runs
-        made = batch(space, range(seed, seed + 1), self.frontier, base=self.original)
+        made = batch(space, range(seed, seed + 1), self.corpus, base=self.original)
         self.new_runs += 1
         self.conclusive += made.totals.valid + len(made.failed)
         for run, sign in made.failed:

@@ -17,8 +17,8 @@ from harness.errors import UsageError
 from harness.gating.mutation.outcomes import Outcome, State
 from harness.gating.mutation.scheduling import MutantHunts
 from harness.gating.mutation.selection import Target, of_protocol
+from harness.hunting.corpus import Corpus
 from harness.hunting.execute_short_runs import ABORTED, batch
-from harness.hunting.frontier import Frontier
 from harness.hunting.preparation import prepare
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Streams
@@ -93,9 +93,9 @@ def measure(
 
 
 def _series(space: SearchSpace, seeds: range) -> ShortRuns:
-    totals, frontier = ShortRuns(), Frontier()
+    totals, corpus = ShortRuns(), Corpus()
     for seed in seeds:
-        totals.add(batch(space, range(seed, seed + 1), frontier).totals)
+        totals.add(batch(space, range(seed, seed + 1), corpus).totals)
         if ABORTED in totals.unknowns:
             break
     return totals

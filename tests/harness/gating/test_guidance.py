@@ -116,7 +116,7 @@ def test_states_differ_in_the_values_and_sizes_of_their_common_fields():
 
 def lead(seed, **fields):
     run = msgspec.msgpack.encode(RunSpec(system="raft", **fields))
-    return Lead(run, Origin("steps", seed, may_add_faults=True), 100, 0, "n1", "")
+    return Lead(run, Origin("steps", seed), 100, 0, "n1")
 
 
 def test_rare_features_get_most_runs_until_they_have_had_their_share():
@@ -155,7 +155,7 @@ def test_a_hunt_follows_a_state_that_differs_without_any_effect(tmp_path):
     after = before.replace(loop, f"self.replayed = int(len(recovered) == 2)\n                {loop}")
     _, _, [file] = changed(tmp_path, before, after)
     made = batch(search_space(RunSpec(system=str(file))), range(30), base=str(tmp_path / "old"))
-    assert list(made.frontier.corpus.features[Kind.STATE]) == ["replayed"]
+    assert list(made.corpus.features[Kind.STATE]) == ["replayed"]
     assert made.totals.recipes["focused"]
     assert (made.differing, made.failed) == (set(), [])
 
