@@ -69,9 +69,6 @@ class Host(Protocol):
     def written(self) -> tuple[Any, ...]:
         """Copies of the records that the log has once all writes are synced."""
 
-    def new_core(self) -> Any:
-        """Return a new core of the node, which has not started."""
-
     def restarted(self, records: Iterable[Any] | None = None) -> Any:
         """Return a new core that has started from ``records``, by default the durable ones."""
 

@@ -15,7 +15,8 @@ from nodes.gossip.members import GONE
 from nodes.kernel import Effect, Now, Receive, Reply, Start, Trace
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import LEADER
-from nodes.raft.invariants import RaftState, ViolationError
+from nodes.raft.invariants import RaftState
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import Appended, HeartbeatReply
 
 
@@ -136,26 +137,22 @@ class CoreChanges:
             due_ns = now_ns - core.config.silent_after_ms * MS
         elif state != "gone" or since_ns > due_ns:
             why = f"{core.id} removed {voter} before that voter had been considered dead for replace_after_ms"
-            raise ViolationError("VoterLost", why)
+            departs("VoterLost", why)
         if max(stored_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
             why = f"{core.id} removed {voter} before that voter had been unreachable for replace_after_ms"
-            raise ViolationError("VoterLost", why)
+            departs("VoterLost", why)
 
     def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
         config = core.config
         view = {} if core.gossip.core.membership.left else seen.states
         state, since_ns = view.get(node, ("alive", seen.started_ns))
         if state != "alive" or max(since_ns, seen.elected_ns) > now_ns - config.healthy_after_ms * MS:
-            raise ViolationError(
-                "SuccessorHealthy", f"{core.id} added {node}, which had not been healthy for long enough"
-            )
+            departs("SuccessorHealthy", f"{core.id} added {node}, which had not been healthy for long enough")
         size = core.gossip.core.members.size
         if core.gossip.core.membership.left:
             size = max(size, len(seen.polled_ns) + len(seen.voters))
         if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(size) * MS:
-            raise ViolationError(
-                "SuccessorHealthy", f"{core.id} added {node} without having heard from it recently"
-            )
+            departs("SuccessorHealthy", f"{core.id} added {node} without having heard from it recently")
 
 
 class Contact:
@@ -173,7 +170,7 @@ class Contact:
         recently = now.monotonic_ns - self._heard_ns[name] < core.config.raft.election_ms_max * MS
         if recently and any(type(effect) is Reply and effect.body.get("cut_off") for effect in effects):
             why = f"{name} rejected a request and claimed to be cut off, although it had just heard from the leader"
-            raise ViolationError("ContactUsed", why)
+            departs("ContactUsed", why)
         for event in given if type(given) is list else (given,):
             view = event.message if type(event) is Receive else None
             if type(view) is View and view.time and view.term == core.relay.view.term:

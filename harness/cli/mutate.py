@@ -52,6 +52,7 @@ def mutate(
 ) -> int:
     """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
     from harness.gating.mutation import survey  # noqa: PLC0415
+    from harness.gating.mutation.advice import advice  # noqa: PLC0415
     from harness.gating.mutation.outcomes import State, tally  # noqa: PLC0415
     from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
     from harness.planning.flags import parse_pairs  # noqa: PLC0415
@@ -76,6 +77,8 @@ def mutate(
     say("")
     for line in survey.survivors(outcomes):
         say(line)
+    if hint := advice(sut, outcomes):
+        say(hint)
     say(tally(outcomes.values()))
     is_complete = all(outcome.state != State.NOT_TRIED for outcome in outcomes.values())
     return VERDICT_CODES["valid" if is_complete else "unknown"]

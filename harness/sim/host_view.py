@@ -58,13 +58,10 @@ class HostView:
         writes = [*self.log.unsynced, *new][:surviving]
         return tuple(map(_decoder(self.log.records).decode, self.log.after(writes)))
 
-    def new_core(self) -> Any:
-        return self._node._program.build()  # noqa: SLF001
-
     def restarted(self, records: Iterable[Any] | None = None) -> Any:
         time = self._world.time
         recovered = self.durable if records is None else tuple(records)
         start = Start(recovered, Stream(mix(time)), self._node._program.addresses)  # noqa: SLF001
-        core = self.new_core()
+        core = self._node._program.build()  # noqa: SLF001
         core.handle(start, self._node.clock.read(time))
         return core

@@ -50,6 +50,18 @@ HELD_BYTES = 128 << 20
 """up to this much history, a snapshot by size waits for peers that may run an earlier release"""
 
 
+TABLE_LIMITS = {
+    "early": lambda core: sum(height >= core.height for height in core.early),
+    "sizes": lambda core: len(core.values),
+    "kept": lambda core: core.round + 1,
+    "proofs": lambda core: core.round + 2,
+    "expired": lambda core: core.round + 1,
+    "backlog._kept": lambda core: 3 * len(core.members),
+    "allowance._sent": None,
+    "_out": None,
+}
+
+
 class Tendermint(Rules):
     """An honest Tendermint node. ``node_ids`` lists all members, and must be identical on every node."""
 

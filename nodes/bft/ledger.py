@@ -69,6 +69,18 @@ class Snapshot(msgspec.Struct, frozen=True, gc=False):
     digest: str
 
 
+TABLE_LIMITS = {
+    "certified": lambda _: 2,
+    "_sizes": lambda ledger: len(ledger.decisions),
+    "_offers": lambda ledger: sum(
+        height >= ledger.height - len(ledger.decisions) for height in ledger._offers
+    ),
+    "decisions": None,
+    "sessions": None,
+    "sessions._recent": None,
+}
+
+
 class Ledger:
     """The recent decisions up to ``height``, and the resulting state: by default, a key-value store."""
 

@@ -9,6 +9,9 @@ TURNS = 3
 """the samples include this many turns of each proposer, so that one which is down does not pass for a single stall"""
 
 
+TABLE_LIMITS = {"_samples_ns": lambda pace: pace._samples_max}
+
+
 class Pace:
     """The mean time to decide one of the latest full batches. The slowest is left out, as it may be a stall."""
 

@@ -56,6 +56,14 @@ def fits(batch: Batch, room: int = BATCH_BYTES) -> bool:
     return size < room and all(map(is_admissible, batch))
 
 
+TABLE_LIMITS = {
+    "_waiting": lambda pool: pool._most,
+    "_owed": lambda pool: len(pool._waiting),
+    "_sizes": lambda pool: len(pool._waiting),
+    "_ticks": lambda pool: len(pool._waiting),
+}
+
+
 class Pool:
     """The mempool of undecided requests. ``sessions`` is used to filter out those already executed."""
 

@@ -37,6 +37,12 @@ class _Source(msgspec.Struct, gc=False):
     """whether it has timed out or sent a false chunk since its last true one"""
 
 
+TABLE_LIMITS = {
+    "_chunks": lambda sync: len(sync._offer.chunks) if sync._offer else 0,
+    "_missing": lambda sync: len(sync._offer.chunks) if sync._offer else 0,
+}
+
+
 class StateSync:
     """Fetches one snapshot at a time from ``peers``, of which ``liars_max`` may be Byzantine.
 

@@ -78,6 +78,9 @@ class _Sent(NamedTuple):
     at_ns: int
 
 
+TABLE_LIMITS = {"_sizes": lambda _: SIZES_MAX}
+
+
 class Transfers:
     """The large messages that each peer has not confirmed yet, and the speed of the link to it."""
 

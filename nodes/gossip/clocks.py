@@ -17,6 +17,12 @@ ASKED_MAX = 8
 """the number of latest probes whose answers still count"""
 
 
+TABLE_LIMITS = {
+    "_asked": lambda _: ASKED_MAX + 2,
+    "_heard": lambda _: HEARD_MAX + 2,
+}
+
+
 class Clocks:
     """Estimates of peers' wall clocks, as offsets from the monotonic clock, so that they survive local jumps."""
 

@@ -89,6 +89,14 @@ def joined(updates: Iterable[Update]) -> Iterator[list[Update]]:
             together = []
 
 
+TABLE_LIMITS = {
+    "_early": lambda log: sum(map(bool, log._early.values())),
+    "_marks": lambda log: len(log.have),
+    "_partners": lambda log: 2 * log.size + 2,
+    "_tombstones": None,
+}
+
+
 class Log:
     """A member's update log. ``have`` is its version vector, ``standing`` a checksum of its live updates."""
 

@@ -28,6 +28,14 @@ SUSPICION = "suspicion"
 """name of the timer for the suspicion that ends next"""
 
 
+TABLE_LIMITS = {
+    "_suspicions": lambda view: len(view.members.missing()),
+    "_dead": lambda view: len(view.members.missing()),
+    "_due": lambda view: len(view._due) if view._suspicions else 0,
+    "addresses": lambda view: 2 * len(view.members.names),
+}
+
+
 class Membership:
     """The SWIM membership logic, which handles claims that a member is alive, suspect, dead or has left.
 

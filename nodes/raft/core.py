@@ -74,6 +74,20 @@ def _is_request(event: kernel.Event) -> bool:
     return kind is kernel.Request or (kind is kernel.Receive and type(event.message) is Forward)  # type: ignore[union-attr]
 
 
+TABLE_LIMITS = {
+    "pending": lambda core: core.log.last_index - core.commit + 1 if core.role is LEADER else 0,
+    "own._unstored": lambda core: core.log.last_index - core.own.match if core.role is LEADER else core.token,
+    "configurations._known": lambda core: 2 + core.log.last_index - core.commit,
+    "forwarded": None,
+    "sessions": None,
+    "reads.queued": None,
+    "reads.confirming": None,
+    "snapshots.incoming.sessions": None,
+    "snapshots.incoming._parts": None,
+    "_out": None,
+}
+
+
 class Raft:
     """A Raft node. One outside the initial ``node_ids`` is a spare, and joins when a leader sends it the log."""
 

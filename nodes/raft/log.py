@@ -15,6 +15,12 @@ from nodes.raft.snapshots import Incoming
 _encode = msgspec.msgpack.Encoder().encode
 
 
+TABLE_LIMITS = {
+    "_entries": lambda log: log.last_index - log.start + 1,
+    "_ends": lambda log: len(log._entries),
+}
+
+
 class Log:
     """The entries after index ``start``, up to ``last_index``. Of earlier ones, the term at ``start`` is known."""
 

@@ -7,6 +7,8 @@ from collections.abc import Container
 
 from nodes.raft.messages import PendingRead
 
+TABLE_LIMITS = {"_began": lambda rounds: rounds.number - rounds.confirmed}
+
 
 class Rounds:
     """A leader's numbered heartbeat rounds. ``contact_ns``: when the last one acknowledged by a majority began."""

@@ -9,6 +9,7 @@ from typing import Literal
 from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.decision import ANNOTATIONS_MAX
+from harness.gating.mutation.advice import advice
 from harness.gating.mutation.operators import quoted
 from harness.gating.mutation.outcomes import Outcome, State, tally
 from harness.gating.mutation.scheduling import MutantHunts
@@ -40,6 +41,7 @@ class Mutations:
         self.change_differs = False
         """false while the change has been compared with the base, and has always acted the same"""
         self._has_mutants = False
+        self._advice = ""
         self._differing = self._runs = 0
 
     def count_differences(self, hunter: ChangeHunter) -> None:
@@ -80,6 +82,7 @@ class Mutations:
         hunts = MutantHunts(space, hunter.short, failures, sightings, inquiry.seed, CPU_S, inquiry.until)
         for target, outcome in hunts.run(targets, inquiry.jobs).items():
             self.outcomes[target] = max(outcome, self.outcomes.get(target, outcome))
+        self._advice = self._advice or advice(space.system, {one: self.outcomes[one] for one in targets})
         return hunts.unmutated_failures
 
     def add_to(self, answer: Answer) -> None:
@@ -94,6 +97,8 @@ class Mutations:
             return
         states = [outcome.state for outcome in self.outcomes.values()]
         answer.summary = f"{tally(self.outcomes.values())} {answer.summary}"
+        if self._advice:
+            answer.summary = f"{answer.summary.rstrip()} {self._advice}"
         answer.findings = [*self._findings(), *answer.findings]
         if 2 * states.count(State.NOT_TRIED) > len(states):
             answer.weak.append(

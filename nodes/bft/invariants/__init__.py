@@ -8,6 +8,8 @@ Progress rests on single steps too. A node that omits one is usually rescued by 
 only against a persistent adversary. ``CatchUp``, ``Timeouts`` and ``Duties`` therefore check those steps.
 ``Recovery`` checks what a restart would do.
 
+A requirement is an assertion, and a choice of this design calls ``departs`` (nodes/design_choices.py).
+
 | part of ``Duties`` | what must hold |
 |---|---|
 | authenticity, evidence | nothing forged is recorded or sent, nothing honest refused; only offenses are reported |

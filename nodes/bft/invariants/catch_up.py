@@ -17,6 +17,7 @@ from nodes.bft.messages import (
     Statement,
     Status,
 )
+from nodes.design_choices import departs
 from nodes.kernel import Effect, Now, Receive, Send, Start, Timer
 
 
@@ -38,9 +39,10 @@ class Responses:
             ):
                 what = type(m).__name__.lower()
                 response = effect.to, what, m.height, getattr(m, "number", 0)
-                assert response not in self._sent[node], (
-                    f"the node sent the same {what} to {effect.to} twice in one tick (height {m.height})"
-                )
+                if response in self._sent[node]:
+                    departs(
+                        f"the node sent the same {what} to {effect.to} twice in one tick (height {m.height})"
+                    )
                 self._sent[node].add(response)
 
 
@@ -80,32 +82,37 @@ class CatchUp:
             if type(one) is Receive and type(one.message) in (Certificate, Chunk):
                 self._receive(lag, member, one.src, one.message)
         for effect in effects:
-            if type(effect) is Send and (kind := type(m := effect.message)) is not Statement:
-                if kind is Status:
-                    lag.asked.add(effect.to)
-                elif kind is ChunkRequest:
-                    assert not ticks or m.height >= lag.height, (
-                        "the node requested a snapshot for a height that it had already passed"
-                    )
-                    if m.height != lag.fetching:
-                        lag.fetching, lag.owing = m.height, {}
-                    lag.owing[effect.to] = m.number
+            if type(effect) is Send and type(effect.message) is not Statement:
+                self._send(lag, effect.to, effect.message, ticks=ticks)
         if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
-            assert event.src in lag.asked or len(lag.asked) > f, (
-                f"{event.src} reported a later height, but the node had sent its status neither to it nor to "
-                "f+1 peers in this tick"
-            )
-        elif ticks and lag.fetching >= core.height:
-            assert len(lag.owing) > f, (
+            if event.src not in lag.asked and len(lag.asked) <= f:
+                departs(
+                    f"{event.src} reported a later height, but the node had sent its status neither to it nor to "
+                    "f+1 peers in this tick"
+                )
+        elif ticks and lag.fetching >= core.height and len(lag.owing) <= f:
+            departs(
                 "the node was waiting for snapshot chunks from at most `f` peers, so Byzantine peers could have "
                 "stalled the download"
             )
         if lag.decided:
-            assert core.height not in lag.decided, (
-                f"the node had received the decision for height {core.height}, but was still at that height"
-            )
+            if core.height in lag.decided:
+                departs(
+                    f"the node had received the decision for height {core.height}, but was still at that height"
+                )
             lag.decided = {height for height in lag.decided if height > core.height}
         lag.height, lag.values = core.height, tuple(core.values)
+
+    @staticmethod
+    def _send(lag: _Lag, peer: str, m: Any, *, ticks: bool) -> None:
+        if type(m) is Status:
+            lag.asked.add(peer)
+        elif type(m) is ChunkRequest:
+            if ticks and m.height < lag.height:
+                departs("the node requested a snapshot for a height that it had already passed")
+            if m.height != lag.fetching:
+                lag.fetching, lag.owing = m.height, {}
+            lag.owing[peer] = m.number
 
     def _receive(self, lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
         if isinstance(m, Chunk):

@@ -1,6 +1,5 @@
 """Checks that a request waits in the mempool until it is decided, is proposed in its turn, and gets a response."""
 
-# ruff: noqa: PT018  each assertion is one rule with one message
 from __future__ import annotations
 
 from collections.abc import Container
@@ -16,6 +15,7 @@ from nodes.bft.messages import (
 from nodes.bft.pool import POOL_BYTES
 from nodes.bft.rules import MS
 from nodes.bft.transfers import LARGE_BYTES
+from nodes.design_choices import departs
 from nodes.kernel import (
     Reply,
     Request,
@@ -85,20 +85,27 @@ class Clients:
                 (key := (c.client, c.msg_id)): before.get(key) or self._admitted(c) for c in core.pool
             }
         if has_moved:
-            assert not any(map(self._is_decided, core.pool)), "the node kept a decided request in its mempool"
+            if any(map(self._is_decided, core.pool)):
+                departs("the node kept a decided request in its mempool")
             size = sum(size for _, size in self.queued.values())
-            assert core.pool.bytes == size, f"the node counted {core.pool.bytes} bytes in a mempool of {size}"
-        assert len(core.pool) <= core.config.pool_max, "the node's mempool exceeded `pool_max`"
+            if core.pool.bytes != size:
+                departs(f"the node counted {core.pool.bytes} bytes in a mempool of {size}")
+        if len(core.pool) > core.config.pool_max:
+            departs("the node's mempool exceeded `pool_max`")
         has_room = (
             len(before) + len(self.arrived) <= core.config.pool_max and core.pool.bytes < POOL_BYTES // 2
         )
         gone = [before[key][0] for key in sorted(before.keys() - self.queued.keys())]
         for command in gone + self.arrived if has_room else gone:
             identity = command.client, command.msg_id
-            assert identity in self.queued or identity in self._answered or self._may_drop(command), (
-                f"the node dropped the undecided request {command.identity}"
-            )
-        assert self.queued.keys() >= self._owed, "the node neither responded to a request nor kept it queued"
+            if (
+                identity not in self.queued
+                and identity not in self._answered
+                and (not self._may_drop(command))
+            ):
+                departs(f"the node dropped the undecided request {command.identity}")
+        if not self.queued.keys() >= self._owed:
+            departs("the node neither responded to a request nor kept it queued")
         self.arrived.clear()
         self._answered.clear()
 
@@ -106,9 +113,8 @@ class Clients:
         assert command in self.arrived[:1] or (
             not command.refused and self._signatures.is_request(command)
         ), f"the node queued the forged request {command.identity}"
-        assert is_well_formed(self._core, command) and not self._is_decided(command), (
-            f"the node queued the decided or malformed request {command.identity}"
-        )
+        if not is_well_formed(self._core, command) or self._is_decided(command):
+            departs(f"the node queued the decided or malformed request {command.identity}")
         return command, size_of(command)
 
     def _is_decided(self, command: Command) -> bool:
@@ -129,29 +135,28 @@ class Clients:
         if m.time is not None:  # the board has another policy
             return
         if not pool:
-            assert len(self._core.speakers) > self._seen.f, (
-                "the node proposed although there was nothing to decide"
-            )
+            if len(self._core.speakers) <= self._seen.f:
+                departs("the node proposed although there was nothing to decide")
             return
-        assert any(c.client == pool[0].client and not c.refused for c in m.batch), (
-            f"the node's proposal passed over its oldest request, {pool[0].identity}"
-        )
+        if not any(c.client == pool[0].client and (not c.refused) for c in m.batch):
+            departs(f"the node's proposal passed over its oldest request, {pool[0].identity}")
         oldest = {command.client: command.msg_id for command in reversed(pool)}
         for command in m.batch:
-            assert command.msg_id <= oldest.pop(command.client, command.msg_id), (
-                f"the node proposed {command.identity}, which cancels a request of that client that came before"
-            )
+            if command.msg_id > oldest.pop(command.client, command.msg_id):
+                departs(
+                    f"the node proposed {command.identity}, which cancels a request of that client that came before"
+                )
         batches, wait_ns = (len(pool) - 1) // config.batch_max, config.wait_ms * MS
         fastest_ns, slowest_ns = self._paces_ns or (0, 0)
         if any(command.refused for command in m.batch):
-            assert MARGIN * (batches + 1) * slowest_ns > wait_ns, (
-                "the node rejected a request without overload"
-            )
+            if MARGIN * (batches + 1) * slowest_ns <= wait_ns:
+                departs("the node rejected a request without overload")
         elif len(m.batch) == config.batch_max and self._core.pool.bytes < min(
             LARGE_BYTES, config.batch_bytes // 2
         ):
             # A rejection would also cancel the client's other requests.
             is_spared = pool[-1] in m.batch or any(c.client == pool[-1].client for c in pool[:-1])
-            assert is_spared or not self._knows_pace() or batches * fastest_ns <= MARGIN * wait_ns, (
-                f"the node did not reject request {pool[-1].identity}, which had to wait far longer than `wait_ms`"
-            )
+            if not is_spared and self._knows_pace() and (batches * fastest_ns > MARGIN * wait_ns):
+                departs(
+                    f"the node did not reject request {pool[-1].identity}, which would wait far longer than `wait_ms`"
+                )

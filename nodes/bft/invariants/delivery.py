@@ -29,6 +29,7 @@ from nodes.bft.messages import (
     size_of,
 )
 from nodes.bft.transfers import BULKY, LARGE_BYTES, TRACKED_MAX
+from nodes.design_choices import departs
 from nodes.kernel import (
     Effect,
     Send,
@@ -131,9 +132,8 @@ class Delivery:
                 self._send_status(peer, link, m)
             elif is_large:
                 is_response = kind is Chunk or (kind is Certificate and m.kind == PRECOMMIT and not is_bare)
-                assert not (is_response and subject in link.large and len(link.large) < TRACKED_MAX // 2), (
-                    f"the node sent {peer} a large {_describe(m)} while a copy was on its way"
-                )
+                if is_response and subject in link.large and (len(link.large) < TRACKED_MAX // 2):
+                    departs(f"the node sent {peer} a large {_describe(m)} while a copy was on its way")
                 link.large[subject] = 0
                 self.unmarked.add(peer)
 
@@ -141,17 +141,20 @@ class Delivery:
         """A status claims nothing that the node lacks, or its peers would not send that."""
         core = self._core
         assert self._seen.height <= m.height <= core.height, f"the node reported the false height {m.height}"
-        assert m.height < core.height or (
-            m.round <= core.round
-            and m.valid_round <= (NO_ROUND if core.valid is None else core.valid.round)
-            and (not m.proposed or m.round in core.proposals)
-            and (not m.has or core.values.keys() >= set(m.has))
-        ), "the node's status claimed a round, a quorum, a proposal or a value that it did not have"
-        assert not m.all_upgraded or self._seen.may_all_be_upgraded(), (
-            "the node reported that all members were upgraded, without their word or that of f+1 peers"
-        )
+        if m.height >= core.height and (
+            m.round > core.round
+            or m.valid_round > (NO_ROUND if core.valid is None else core.valid.round)
+            or (m.proposed and m.round not in core.proposals)
+            or (m.has and (not core.values.keys() >= set(m.has)))
+        ):
+            departs("the node's status claimed a round, a quorum, a proposal or a value that it did not have")
+        if m.all_upgraded and (not self._seen.may_all_be_upgraded()):
+            departs(
+                "the node reported that all members were upgraded, without their word or that of f+1 peers"
+            )
         has_work = core.pool or len(core.speakers) > self._seen.f or is_board(core)
-        assert not m.busy or m.height < core.height or has_work, "the node reported work that it did not have"
+        if m.busy and m.height >= core.height and (not has_work):
+            departs("the node reported work that it did not have")
         if m.echo == link.echo:
             link.echo = 0
         if m.mark:
@@ -161,16 +164,17 @@ class Delivery:
 
     def settle(self) -> None:
         """Each durable statement has gone to all peers, a proposal with the quorum that it cites."""
-        assert not self.unmarked, "the node sent a large message without a mark after it"
+        if self.unmarked:
+            departs("the node sent a large message without a mark after it")
         seen = self._seen
         while self.unsent and seen.stored >= seen.written:
             said = self.unsent.pop()
             subject, cites = _subject(said), said.kind == PROPOSAL and said.valid_round != NO_ROUND
             for peer, link in self._links.items() if said.height == self._core.height else ():
-                assert subject in link.sent, f"the node did not send its {name_of(said)} to {peer}"
-                assert not cites or self._has_prevotes(peer, said.valid_round), (
-                    f"the node sent {peer} its {name_of(said)} without the quorum of its valid round"
-                )
+                if subject not in link.sent:
+                    departs(f"the node did not send its {name_of(said)} to {peer}")
+                if cites and (not self._has_prevotes(peer, said.valid_round)):
+                    departs(f"the node sent {peer} its {name_of(said)} without the quorum of its valid round")
 
     def _has_prevotes(self, peer: str, round_: int) -> bool:
         core, status = self._core, self._seen.statuses.get(peer)
@@ -193,18 +197,20 @@ class Delivery:
         for needed in self._needs(peer, m):
             self._check_sent(peer, needed)
         for effect in effects:
-            if type(effect) is Send and type(proof := effect.message) is Certificate and proof.bare:
-                assert proof.value in m.has, (
-                    f"the node left out a batch that {peer} lacked ({name_of(proof)})"
-                )
+            if (
+                type(effect) is Send
+                and type(proof := effect.message) is Certificate
+                and proof.bare
+                and proof.value not in m.has
+            ):
+                departs(f"the node left out a batch that {peer} lacked ({name_of(proof)})")
 
     def _check_chunk(self, peer: str, m: Chunk) -> None:
         """A chunk is sent in each tick in which it is requested, unless a large copy is on its way."""
         link = self._links[peer]
         is_sent = link.sent.get(_subject(m)) == self._seen.ticks or _subject(m) in link.large
-        assert is_sent or self._is_spent(link), (
-            f"the node did not send a requested chunk of its snapshot for height {m.height}"
-        )
+        if not is_sent and (not self._is_spent(link)):
+            departs(f"the node did not send a requested chunk of its snapshot for height {m.height}")
 
     def _is_spent(self, link: _Link) -> bool:
         return link.spent >= tick_bytes(self._core.config.window_bytes)
@@ -237,7 +243,9 @@ class Delivery:
                 yield Requests(first[:1])
 
     def _check_sent(self, peer: str, m: Any, *, may_defer: bool = True) -> None:
-        assert m is not None, f"the node had neither the decisions nor a snapshot for {peer}"
+        if m is None:
+            departs(f"the node had neither the decisions nor a snapshot for {peer}")
+            return
         link, subject = self._links[peer], _subject(m)
         ago = self._seen.ticks - link.sent.get(subject, -REMEMBERED_TICKS)
         if ago <= PATIENCE or (link.mark and type(m) is not Statement) or self._is_spent(link):
@@ -245,10 +253,8 @@ class Delivery:
         size = len(_pack(m))
         if size >= self._large_bytes and may_defer:
             link.deferred.add(subject)
-        else:
-            assert ago <= PATIENCE + size // LARGE_BYTES, (
-                f"the node did not send {peer} the {_describe(m)} that it needed"
-            )
+        elif ago > PATIENCE + size // LARGE_BYTES:
+            departs(f"the node did not send {peer} the {_describe(m)} that it needed")
 
     def tick(self, *, alone: bool) -> None:
         """Check a step with a tick, which was its only event if ``alone``."""
@@ -258,13 +264,12 @@ class Delivery:
         if self._oldest[0] != (oldest := core.pool.oldest()):
             self._oldest = oldest, seen.ticks
         for peer, link in self._links.items():
-            assert seen.ticks - max(self._stall[1], link.sent.get(Status, 0)) < STALLED_TICKS, (
-                f"the node made no progress for {STALLED_TICKS} ticks, and sent {peer} no status"
-            )
-            assert not link.echo, f"the node did not echo a mark of {peer}"
-            assert not any(link.large.values()) or seen.ticks - link.sent["mark"] < STALLED_TICKS, (
-                f"the node stopped asking {peer} to confirm a large message"
-            )
+            if seen.ticks - max(self._stall[1], link.sent.get(Status, 0)) >= STALLED_TICKS:
+                departs(f"the node made no progress for {STALLED_TICKS} ticks, and sent {peer} no status")
+            if link.echo:
+                departs(f"the node did not echo a mark of {peer}")
+            if any(link.large.values()) and seen.ticks - link.sent["mark"] >= STALLED_TICKS:
+                departs(f"the node stopped asking {peer} to confirm a large message")
             if link.deferred and alone and peer in seen.statuses:
                 for needed in self._needs(peer, seen.statuses[peer]):
                     if _subject(needed) in link.deferred - {Offer}:

@@ -1,6 +1,5 @@
 """Checks that a lagging node begins, retries, changes and completes the download of a certified snapshot."""
 
-# ruff: noqa: PT018  each assertion is one rule with one message
 from __future__ import annotations
 
 from nodes.bft.invariants.history import certifies
@@ -12,6 +11,7 @@ from nodes.bft.messages import (
     chunk_digest,
 )
 from nodes.bft.transfers import LARGE_BYTES
+from nodes.design_choices import departs
 
 RETRY_TICKS = 4
 """the most ticks before the first retry for a small chunk. Later ones may back off exponentially"""
@@ -71,29 +71,25 @@ class Download:
             if old is None:
                 self._began = seen.ticks
             elif alone and old.height >= seen.height:
-                assert not self._is_vouched(old.height), (
-                    "the node abandoned a snapshot that f+1 peers offered"
-                )
-                assert len(self._doubted | self._liars) > seen.f, (
-                    "the node abandoned a snapshot that at most f peers had failed to serve"
-                )
-            assert not alone or m.height >= self._floor(), (
-                "the node chose an older snapshot than f+1 peers offered"
-            )
+                if self._is_vouched(old.height):
+                    departs("the node abandoned a snapshot that f+1 peers offered")
+                if len(self._doubted | self._liars) <= seen.f:
+                    departs("the node abandoned a snapshot that at most f peers had failed to serve")
+            if alone and m.height < self._floor():
+                departs("the node chose an older snapshot than f+1 peers offered")
             self._doubted.clear()
             self.offer, self._owing, self._failing, self._received = self._offers[m.height], {}, set(), set()
         is_retry = self._owing.get(peer) == m.number
         if is_retry or not alone:
             self._doubted.add(peer)
         asked, hasty = self._retries.get(peer, (0, 0))
-        assert hasty <= HASTY_MAX, f"the node kept repeating a request to {peer} without backing off"
+        if hasty > HASTY_MAX:
+            departs(f"the node kept repeating a request to {peer} without backing off")
         self._retries[peer] = seen.ticks, hasty + 1 if alone and is_retry and seen.ticks - asked <= 2 else 0
         if alone and is_retry:
             self._failing.add(peer)
-        elif alone:
-            assert m.number not in self._received, (
-                f"the node requested chunk {m.number}, which it had received"
-            )
+        elif alone and m.number in self._received:
+            departs(f"the node requested chunk {m.number}, which it had received")
         self._owing[peer], self._asked = m.number, seen.ticks
 
     def _floor(self) -> int:
@@ -107,17 +103,20 @@ class Download:
         """Check a step whose only event was this offer."""
         if self._offers.get(m.height) is not m or m.height < self._core.height:
             return
-        assert self.offer is not None, f"the node ignored the offer of a snapshot for height {m.height}"
+        if self.offer is None:
+            departs(f"the node ignored the offer of a snapshot for height {m.height}")
+            return
         usable = {
             height for height in self._newest.values() if height >= max(self._floor(), self._core.height)
         }
-        assert (
-            usable <= {self.offer.height}
-            or len(self._failing) <= self._seen.f
-            or self._is_vouched(self.offer.height)
-        ), (
-            f"the node stayed with the snapshot for height {self.offer.height}, which f+1 peers failed to serve"
-        )
+        if (
+            not usable <= {self.offer.height}
+            and len(self._failing) > self._seen.f
+            and (not self._is_vouched(self.offer.height))
+        ):
+            departs(
+                f"the node stayed with the snapshot for height {self.offer.height}, which f+1 peers failed to serve"
+            )
 
     def settle(self, offer: Offer) -> None:
         """Check a step during the download of ``offer``."""
@@ -125,13 +124,13 @@ class Download:
         if core.height > offer.height:
             self.offer = offer if core.sync.fetches else None
             return
-        assert core.sync.fetches and len(self._received) < len(offer.chunks), (
-            f"the node's download ended, but it did not install the snapshot for height {offer.height}"
-        )
+        if not core.sync.fetches or len(self._received) >= len(offer.chunks):
+            departs(
+                f"the node's download ended, but it did not install the snapshot for height {offer.height}"
+            )
         waited = self._seen.ticks - self._asked
-        assert waited <= RETRY_TICKS + 2 * self._chunk_ticks + self._asked - self._began, (
-            f"the node did not repeat its requests for chunks for {waited} ticks"
-        )
+        if waited > RETRY_TICKS + 2 * self._chunk_ticks + self._asked - self._began:
+            departs(f"the node did not repeat its requests for chunks for {waited} ticks")
         if not self._received:
             kept = core.sync._chunks.items()  # noqa: SLF001
             assert all(chunk_digest(text) == offer.chunks[number] for number, text in kept), (

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from nodes.bft import ledger, pace, pool, state_sync, transfers
+from nodes.bft.core import TABLE_LIMITS as CORE_LIMITS
 from nodes.bft.invariants import holdings
 from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.invariants.clients import Clients
@@ -28,6 +30,9 @@ from nodes.bft.messages import (
     Statement,
     Status,
 )
+from nodes.design_choices import departs
+from nodes.invariants.declared import Step
+from nodes.invariants.tables import Tables
 from nodes.kernel import (
     CancelTimer,
     Effect,
@@ -44,6 +49,15 @@ from nodes.kernel import (
     Trace,
 )
 
+LIMITS: dict[str, Any] = {
+    "": CORE_LIMITS,
+    "ledger": ledger.TABLE_LIMITS,
+    "pace": pace.TABLE_LIMITS,
+    "pool": pool.TABLE_LIMITS,
+    "sync": state_sync.TABLE_LIMITS,
+    "transfers": transfers.TABLE_LIMITS,
+}
+
 
 class Duties:
     """A node holds nothing forged, and does all that its authentic messages, requests and timers oblige it to."""
@@ -53,12 +67,15 @@ class Duties:
     def __init__(self) -> None:
         self._signatures: Signatures | None = None
         self._processes: dict[str, _Process] = {}
+        self._tables = Tables(LIMITS)
 
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
             self._signatures = self._signatures or Signatures(member, effects)
             self._processes[node] = _Process(member.core, self._signatures, event.recovered)
         self._processes[node].step(event if type(event) is list else (event,), effects, now)
+        if type(event) is Timer and event.name == "status":
+            self._tables.tick(member.core, Step(node, event, now.monotonic_ns), len(member.core.members))
 
 
 class _Process:
@@ -128,9 +145,8 @@ class _Process:
             clients.settle()
         if self._download.offer is not None:
             self._download.settle(self._download.offer)
-        assert not self._evidence.unreported, (
-            "the node received two conflicting statements, and did not report them"
-        )
+        if self._evidence.unreported:
+            departs("the node received two conflicting statements, and did not report them")
         if has_moved:
             seen.signed = {height: own for height, own in seen.signed.items() if height >= core.height}
         seen.height, seen.round, seen.valid = core.height, core.round, core.valid
@@ -229,7 +245,8 @@ class _Process:
         elif type(m) is Chunk:
             self._history.serve(m)
         elif type(m) is Status and m.fetching and alone:
-            assert self._download.offer or self._core.sync.fetches, "the node reported a download without one"
+            if not self._download.offer and (not self._core.sync.fetches):
+                departs("the node reported a download without one")
         elif type(m) is Proposal and (m.statement.height, m.statement.round) == self._proposed:
             self._clients.propose(m)
             self._history.propose(m)

@@ -1,6 +1,5 @@
 """Checks that a node takes, certifies, logs, lends and prunes snapshots, and can recover all that it has decided."""
 
-# ruff: noqa: PT018  each assertion is one rule with one message
 from __future__ import annotations
 
 from collections.abc import Sequence
@@ -25,6 +24,7 @@ from nodes.bft.messages import (
     size_of,
     value_of,
 )
+from nodes.design_choices import departs
 
 LOAN_MAX = 4
 """a loan must end before its decisions have this many times the size that makes a snapshot due"""
@@ -66,9 +66,8 @@ class History:
         elif type(record) is Checkpoint:
             self._logged = self._checkpoint = record.height
             self._batches.clear()
-            assert not is_new or max(map(len, record.chunks)) <= self._core.config.chunk_chars, (
-                "the node's snapshot had a chunk of more than `chunk_chars` characters"
-            )
+            if is_new and max(map(len, record.chunks)) > self._core.config.chunk_chars:
+                departs("the node's snapshot had a chunk of more than `chunk_chars` characters")
             assert certifies(
                 record.proof, record.height, [*map(chunk_digest, record.chunks)], self._seen.quorum
             ), f"the node logged a snapshot for height {record.height} that no quorum had certified"
@@ -98,9 +97,8 @@ class History:
             f"the node offered a snapshot for height {m.height} that its proof did not certify"
         )
         for peer in peers if alone and self._core.height == self._seen.height else ():
-            assert peer not in self._loans or self._loans[peer][0] == m.height, (
-                f"the node offered {peer} another snapshot than the one that it was downloading"
-            )
+            if peer in self._loans and self._loans[peer][0] != m.height:
+                departs(f"the node offered {peer} another snapshot than the one that it was downloading")
 
     def serve(self, m: Chunk) -> None:
         for held in self._core.ledger.certified if self._core.height == self._seen.height else ():
@@ -114,14 +112,16 @@ class History:
         versions = [status.version for status in seen.statuses.values()]
         is_upgraded = len(versions) == len(seen.peers) and min(versions, default=1) >= 1
         if not m.state:
-            assert m.statement.round or not (ledger.pending or (is_upgraded and ledger.is_overgrown)), (
-                f"the node's proposal for height {m.statement.height} did not name the snapshot that was due"
-            )
+            if not m.statement.round and (ledger.pending or (is_upgraded and ledger.is_overgrown)):
+                departs(
+                    f"the node's proposal for height {m.statement.height} did not name the snapshot that was due"
+                )
         elif ledger.pending is None:
             may_follow = 0 not in versions and seen.may_all_be_upgraded()
-            assert ledger.is_overgrown and (may_follow or ledger.history_bytes >= HELD_BYTES), (
-                "the node proposed an early snapshot that was not due, or that a peer could not follow"
-            )
+            if not ledger.is_overgrown or (not may_follow and ledger.history_bytes < HELD_BYTES):
+                departs(
+                    "the node proposed an early snapshot that was not due, or that a peer could not follow"
+                )
 
     def settle(self) -> None:
         """Check the ledger after a start or a change of height."""
@@ -132,40 +132,47 @@ class History:
         )
         heights = [checkpoint.height for checkpoint in ledger.certified]
         pruned = ledger.height - len(ledger.decisions)
-        assert pruned <= min(heights, default=0) and all(
-            d.height == pruned + 1 for d in ledger.decisions[:1]
-        ), "the node lacked decisions that follow its oldest snapshot"
-        if len(heights) > 1:
-            assert pruned >= heights[-2] or pruned in self._requested, (
+        if pruned > min(heights, default=0) or not all(d.height == pruned + 1 for d in ledger.decisions[:1]):
+            departs("the node lacked decisions that follow its oldest snapshot")
+        if len(heights) > 1 and pruned < heights[-2] and pruned not in self._requested:
+            departs(
                 f"the node kept the decisions from height {pruned + 1}, which precede its last two snapshots"
             )
-        if self._core.height != self._seen.height and ledger.decisions and ledger.decisions[-1].state:
-            assert (
-                heights
-                and ledger.certified[-1].proof.height == ledger.height
-                and self._checkpoint == heights[-1]
-            ), f"the node did not keep and log the snapshot that height {ledger.height} certified"
+        if (
+            self._core.height != self._seen.height
+            and ledger.decisions
+            and ledger.decisions[-1].state
+            and (
+                not heights
+                or ledger.certified[-1].proof.height != ledger.height
+                or self._checkpoint != heights[-1]
+            )
+        ):
+            departs(f"the node did not keep and log the snapshot that height {ledger.height} certified")
         self._check_schedule()
         if len(heights) > 1 and pruned < heights[-2] and ledger.certified[-1].proof.height == ledger.height:
             most = max(self._core.config.snapshot_bytes, sum(map(len, ledger.certified[-1].chunks)) // 2)
-            assert sum(map(_cost, ledger.decisions)) <= LOAN_MAX * most, (
-                f"the node kept the snapshot for height {pruned} for a peer far beyond the limit of a loan"
-            )
+            if sum(map(_cost, ledger.decisions)) > LOAN_MAX * most:
+                departs(
+                    f"the node kept the snapshot for height {pruned} for a peer far beyond the limit of a loan"
+                )
         self._check_loans()
 
     def _check_schedule(self) -> None:
         ledger, config = self._core.ledger, self._core.config
         latest = ledger.certified[-1] if ledger.certified else None
         since = ledger.height - (latest.proof.height if latest else 0)
-        assert (ledger.pending is not None) == (since >= config.snapshot_heights), (
-            f"the node had {'a' if ledger.pending else 'no'} new snapshot {since} heights after a certification"
-        )
+        if (ledger.pending is not None) != (since >= config.snapshot_heights):
+            departs(
+                f"the node had {'a' if ledger.pending else 'no'} new snapshot {since} heights after a certification"
+            )
         if ledger.pending is None and since <= RECOUNTED:
             size = sum(size_of(d.batch) for d in ledger.decisions[-since:]) if since > 0 else 0
             most = max(config.snapshot_bytes, sum(map(len, latest.chunks)) // 2 if latest else 0)
-            assert size == most or ledger.is_overgrown == (size > most), (
-                f"the node misjudged whether a snapshot was due after {size} bytes; the limit was {most}"
-            )
+            if size != most and ledger.is_overgrown != (size > most):
+                departs(
+                    f"the node misjudged whether a snapshot was due after {size} bytes; the limit was {most}"
+                )
 
     def _check_loans(self) -> None:
         core, ledger = self._core, self._core.ledger
@@ -175,6 +182,7 @@ class History:
         for peer, (height, before) in loans.items():
             if (cost := before + _cost(ledger.decisions[-1])) < 2 * core.config.snapshot_bytes:
                 self._loans[peer] = height, cost
-                assert ledger.chunk(height, 0) is not None and ledger.decisions[0].height <= height + 1, (
-                    f"the node discarded the snapshot for height {height} or its sequel while {peer} downloaded it"
-                )
+                if ledger.chunk(height, 0) is None or ledger.decisions[0].height > height + 1:
+                    departs(
+                        f"the node discarded the snapshot for height {height} or its sequel, which {peer} needed"
+                    )

@@ -7,6 +7,7 @@ from typing import Any
 
 from nodes.bft.invariants.observed import Observed, name_of
 from nodes.bft.messages import Certificate, Statement
+from nodes.design_choices import departs, unchecked
 from nodes.kernel import Message
 
 BUFFERS = ("backlog", "early", "sync", "proposals", "proofs")
@@ -15,10 +16,13 @@ PAGES_MAX = 4
 
 
 def _held(core: Any, *names: str) -> Iterator[Any]:
-    """Yield the messages in those of these attributes that the core has."""
+    """Yield the messages in these attributes of the core."""
     parts: list[Any] = []
     for name in names:
-        part = getattr(core, name, None)
+        if not hasattr(core, name):
+            unchecked(f"the rules about kept messages could not read `{name}`")
+            continue
+        part = getattr(core, name)
         fields: Any = getattr(part, "__slots__", None) or getattr(part, "__dict__", ())
         parts += part, *(getattr(part, field, None) for field in fields)
     while parts:
@@ -43,23 +47,21 @@ def check_relevance(seen: Observed) -> None:
     core = seen.core
     for round_, proposal in core.proposals.items():
         said = proposal.statement
-        assert (said.height, said.round, said.by) == (
-            core.height,
-            round_,
-            seen.proposer(core.height, round_),
-        ), f"the node held the {name_of(said)} by {said.by} for round {round_} of height {core.height}"
+        if (said.height, said.round, said.by) != (core.height, round_, seen.proposer(core.height, round_)):
+            departs(
+                f"the node held the {name_of(said)} by {said.by} for round {round_} of height {core.height}"
+            )
     named = {proposal.statement.value for proposal in core.proposals.values()}
     for m in _held(core, "tally", "proofs", "valid"):
         if isinstance(m, (Statement, Certificate)):
             named.add(m.value)
-            assert m.height == core.height and m.round <= core.round + 1, (  # noqa: PT018
-                f"the node counted a {name_of(m)} in round {core.round} of height {core.height}"
-            )
-    assert named or not (core.values or core.speakers), (
-        "the node kept values or speakers of an earlier height"
-    )
+            if m.height != core.height or m.round > core.round + 1:
+                departs(f"the node counted a {name_of(m)} in round {core.round} of height {core.height}")
+    if not named and (core.values or core.speakers):
+        departs("the node kept values or speakers of an earlier height")
     for m in _held(core, "early"):
         is_near = abs(m.height - core.height) <= PAGES_MAX * core.config.page_heights
-        assert is_near and len(m.signatures) >= seen.quorum, (  # noqa: PT018
-            f"at height {core.height}, the node kept a distant or incomplete certificate ({name_of(m)})"
-        )
+        if not is_near or len(m.signatures) < seen.quorum:
+            departs(
+                f"at height {core.height}, the node kept a distant or incomplete certificate ({name_of(m)})"
+            )

@@ -21,6 +21,7 @@ from nodes.bft.messages import (
 )
 from nodes.bft.rules import MS, PROPOSE
 from nodes.bft.transfers import LARGE_BYTES
+from nodes.design_choices import departs
 from nodes.kernel import (
     SetTimer,
 )
@@ -89,9 +90,10 @@ class Progress:
         )
         if is_usable and not (proof.state and may_be_unknown) and proof.height == seen.height == core.height:
             self._quorums[proof.round], self.has_news = proof.value, True
-            assert core.valid is not None and proof.round <= min(core.round, core.valid.round), (
-                f"the node's round or valid round stayed behind a certificate that it received ({name_of(proof)})"
-            )
+            if core.valid is None or proof.round > min(core.round, core.valid.round):
+                departs(
+                    f"the node's round or valid round stayed behind a certificate that it received ({name_of(proof)})"
+                )
 
     def set_timer(self, effect: SetTimer) -> None:
         place, old = (self._core.height, self._core.round), self._timers.get(effect.name)
@@ -115,16 +117,16 @@ class Progress:
                 f"the node signed a {name_of(said)} that ignored its valid value"
             )
         elif said.value in core.values and said.height == core.height and core.valid is None:
-            assert sum(map(size_of, core.values[said.value][0][:-1])) < core.config.batch_bytes, (
-                f"the node signed a {name_of(said)}, whose batch exceeded `batch_bytes`"
-            )
+            if sum(map(size_of, core.values[said.value][0][:-1])) >= core.config.batch_bytes:
+                departs(f"the node signed a {name_of(said)}, whose batch exceeded `batch_bytes`")
         elif said.value is None and place == (core.height, core.round):
             if said.kind == PREVOTE:
-                assert self._expired.get(PROPOSE) == place or self._may_reject(), (
-                    f"the node signed a {name_of(said)} with neither a timeout nor an unacceptable proposal"
-                )
-            else:
-                assert self._expired.get(PREVOTE) == place or not self._may_agree(), (
+                if self._expired.get(PROPOSE) != place and (not self._may_reject()):
+                    departs(
+                        f"the node signed a {name_of(said)} with neither a timeout nor an unacceptable proposal"
+                    )
+            elif self._expired.get(PREVOTE) != place and self._may_agree():
+                departs(
                     f"the node signed a {name_of(said)} before its timeout, while a value could still win"
                 )
 
@@ -153,10 +155,12 @@ class Progress:
         core, seen = self._core, self._seen
         if core.height != seen.height:
             self._enter_height()
-        elif core.round != seen.round:
-            assert all(
-                seen.own(r, kind) for r in range(seen.round, core.round) for kind in (PREVOTE, PRECOMMIT)
-            ), f"the node entered round {core.round} without casting both votes in the rounds that it left"
+        elif core.round != seen.round and not all(
+            seen.own(r, kind) for r in range(seen.round, core.round) for kind in (PREVOTE, PRECOMMIT)
+        ):
+            departs(
+                f"the node entered round {core.round} without casting both votes in the rounds that it left"
+            )
         if self._ahead:
             self._look_ahead()
         if self._unsynced and seen.stored >= seen.written:
@@ -195,13 +199,19 @@ class Progress:
     def _check_proposal(self, said: Statement) -> None:
         core = self._core
         held = core.proposals.get(said.round)
-        assert held is not None and held.statement.by == said.by, f"the node did not keep the {name_of(said)}"
+        if held is None or held.statement.by != said.by:
+            departs(f"the node did not keep the {name_of(said)}")
+            return
         # Nodes may disagree on whether a snapshot is due, if it is early or one of them has just downloaded it.
         may_differ = core.ledger.is_overgrown or any(
             c.proof.height >= core.height for c in core.ledger.certified
         )
-        if self._signatures.honest.get(held.statement.signature) and not may_differ:
-            assert held.statement.value in core.values, f"the node rejected an honest node's {name_of(said)}"
+        if (
+            self._signatures.honest.get(held.statement.signature)
+            and not may_differ
+            and held.statement.value not in core.values
+        ):
+            departs(f"the node rejected an honest node's {name_of(said)}")
 
     def _check_vote(self, said: Statement) -> None:
         core, quorum = self._core, self._seen.quorum
@@ -224,9 +234,8 @@ class Progress:
         core, seen, config = self._core, self._seen, self._core.config
         has_work = len(self._speakers) > seen.f or len(core.pool) > 0
         tick = self._timers.get("status")
-        assert tick is not None and (not has_work or tick.delay_ms <= config.status_ms), (
-            "the node had no timer for its next tick, or rested although it had work"
-        )
+        if tick is None or (has_work and tick.delay_ms > config.status_ms):
+            departs("the node had no timer for its next tick, or rested although it had work")
         if core.step == PROPOSE:
             self._check_propose_step(has_work=has_work)
         elif core.step == PREVOTE:
@@ -253,32 +262,35 @@ class Progress:
         is_asleep = self._may_sleep and not core.pool and core.timed.get(PROPOSE) != core.round
         if has_work and not is_asleep:  # lines 14 to 21
             self._check_timer(PROPOSE, core.config.propose_ms)
-            if seen.proposer(core.height, core.round) == core.id and not seen.own(core.round, PROPOSAL):
-                # With a timer of its own, it may wait for a fuller batch.
-                assert self._timers.keys() - TIMERS, (
-                    f"the node had work, but did not propose in its round {core.round}"
-                )
+            is_due = seen.proposer(core.height, core.round) == core.id and not seen.own(core.round, PROPOSAL)
+            # With a timer of its own, it may wait for a fuller batch.
+            if is_due and not self._timers.keys() - TIMERS:
+                departs(f"the node had work, but did not propose in its round {core.round}")
 
     def _check_timer(self, name: str, base_ms: int) -> None:
         core, timer = self._core, self._timers.get(name)
-        assert timer is not None and timer.place == (core.height, core.round), (
-            f"the node waited in round {core.round} of height {core.height} without a {name} timer"
-        )
+        if timer is None or timer.place != (core.height, core.round):
+            departs(f"the node waited in round {core.round} of height {core.height} without a {name} timer")
+            return
         if timer.is_checked:
             return
         timer.is_checked = True
-        assert timer.restarts <= RESTARTS_MAX, f"the node kept restarting its {name} timer in one round"
+        if timer.restarts > RESTARTS_MAX:
+            departs(f"the node kept restarting its {name} timer in one round")
         least_ms = base_ms + core.round * core.config.growth_ms
         if name == PRECOMMIT:  # otherwise nodes would enter the next round at different times
             delays_ms = timer.delay_ms, self._precommit_ms.setdefault(core.round, timer.delay_ms)
-            assert max(delays_ms) < 2 * min(delays_ms), (
-                f"the node's precommit timeout for round {core.round} differed widely from height to height"
-            )
+            if max(delays_ms) >= 2 * min(delays_ms):
+                departs(
+                    f"the node's precommit timeout for round {core.round} differed widely from height to height"
+                )
         elif name in self._just_set:
             least_ms += self._transfer_ms(name)
-        assert timer.delay_ms >= least_ms, (
-            f"the node's {name} timeout in round {core.round} was {timer.delay_ms} ms; expected at least {least_ms}"
-        )
+        if timer.delay_ms < least_ms:
+            departs(
+                f"the node's {name} timeout in round {core.round} was {timer.delay_ms} ms; "
+                f"expected at least {least_ms}"
+            )
 
     def _transfer_ms(self, name: str) -> int:
         """Return the least time that a timeout must allow for a large batch to reach or leave a live peer."""

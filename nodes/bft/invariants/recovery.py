@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Sequence
-from hashlib import sha256
 from typing import Any
 
 import msgspec
@@ -18,6 +17,8 @@ from nodes.bft.invariants.duties import Duties
 from nodes.bft.invariants.observed import encode, is_board
 from nodes.bft.invariants.voting import Voting
 from nodes.bft.messages import PREVOTE, Checkpoint, Chunk, ChunkRequest, Decided, Locked, Offer, Spoke
+from nodes.design_choices import departs
+from nodes.invariants.trial_choices import TrialChoices
 from nodes.kernel import Effect, Now, Persist, Receive, Send, Start, Stored, Timer
 
 REHEARSALS = 12
@@ -139,7 +140,7 @@ class _Download(_Rehearsal):
         self._peers = [peer for peer in self._core.members if peer != self._core.id]
         self._offers = [offer for offer, _ in snapshots]
         self._chunks = {snapshot.height: snapshot.chunks for _, snapshot in snapshots}
-        self._seed = str(now.monotonic_ns).encode()
+        self._pick: Any = TrialChoices(f"{now.monotonic_ns} {self._core.height}").choice
 
     def catch_up(self, log: Iterable[Any]) -> None:
         """Let messages come in any order, or not at all. Then serve all that the process needs."""
@@ -174,14 +175,12 @@ class _Download(_Rehearsal):
                 request.to, Chunk(m.height, m.number, "" if is_false else self._chunks[m.height][m.number])
             )
         )
-        if height < m.height == ledger.height and ledger.format > 1:
-            assert not any(
-                s.reply.get("type") == "error" and "text" in s.reply for s in ledger.sessions.values()
-            ), "the node's snapshot had the text of an error, on which releases need not agree"
-
-    def _pick(self, items: Sequence[Any]) -> Any:
-        self._seed = sha256(self._seed).digest()
-        return items[self._seed[0] % len(items)]
+        if (
+            height < m.height == ledger.height
+            and ledger.format > 1
+            and any(s.reply.get("type") == "error" and "text" in s.reply for s in ledger.sessions.values())
+        ):
+            departs("the node's snapshot had the text of an error, on which releases need not agree")
 
 
 def _to_first_decision(log: list[Any]) -> list[Any]:

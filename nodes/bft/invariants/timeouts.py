@@ -15,6 +15,7 @@ from nodes.bft.messages import (
 )
 from nodes.bft.pool import BACKOFF_MAX
 from nodes.bft.rules import MS, PROPOSE
+from nodes.design_choices import departs
 from nodes.kernel import Effect, Now, Send, SetTimer, Start, Timer, Trace
 
 
@@ -41,12 +42,17 @@ class Timeouts:
 
     def __init__(self) -> None:
         self._waits: dict[str, _Wait] = {}
+        self._first_ms: dict[str, int] = {}
+        """node -> its first propose timeout, less the growth for that round"""
 
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
         core = member.core
         if type(event) is Start:
             self._waits[node] = _Wait((core.height, core.round))
         wait = self._waits[node]
+        for effect in () if node in self._first_ms else effects:
+            if type(effect) is SetTimer and effect.name == PROPOSE:
+                self._first_ms[node] = effect.delay_ns_min // MS - core.round * core.config.growth_ms
         moved = core.height != wait.place[0]
         if type(event) is Timer and event.name == "status":
             self._tick(wait, core, effects)
@@ -62,7 +68,7 @@ class Timeouts:
             oldest = core.pool.oldest()
             if oldest is None or wait.request not in (None, oldest):
                 wait = self._waits[node] = _Wait(wait.place)
-            self._enter(wait, core, effects)
+            self._enter(node, wait, core, effects)
         wait.place, wait.request = (core.height, core.round), wait.request or core.pool.oldest()
 
     @staticmethod
@@ -73,12 +79,10 @@ class Timeouts:
             wait.request is None or len(core.members) == 1 or core.pool.bytes >= core.config.large_bytes
         )
         wait.ticks = 0 if forwards or may_wait else wait.ticks + 1
-        assert wait.ticks <= BACKOFF_MAX, (
-            f"the node did not forward its oldest request for {wait.ticks} ticks"
-        )
+        if wait.ticks > BACKOFF_MAX:
+            departs(f"the node did not forward its oldest request for {wait.ticks} ticks")
 
-    @staticmethod
-    def _enter(wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
+    def _enter(self, node: str, wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
         """Check the timeout with which the node begins a height."""
         config, delay_ns = core.config, None
         for effect in effects:
@@ -96,7 +100,9 @@ class Timeouts:
         )
         if delay_ns is not None and core.step == PROPOSE and max(sizes) < config.large_bytes:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
-            assert wait.must_grow <= grown <= len(wait.expired), (
-                f"the node's timeout at height {core.height} amounted to {grown} increases; expected "
-                f"{wait.must_grow:d} to {len(wait.expired)} increases (at most one per timed-out round)"
-            )
+            first = max(0, self._first_ms[node] - config.propose_ms) // config.growth_ms
+            if not wait.must_grow <= grown <= first + len(wait.expired):
+                departs(
+                    f"the node's timeout at height {core.height} amounted to {grown} increases; expected "
+                    f"{wait.must_grow:d} to {first + len(wait.expired)} increases (at most one per timed-out round)"
+                )

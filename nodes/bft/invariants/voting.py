@@ -25,11 +25,21 @@ from nodes.bft.messages import (
     content_of,
     value_of,
 )
+from nodes.declarations import never_decreases
+from nodes.design_choices import departs
+from nodes.invariants.declared import NeverDecreases, Step
 from nodes.kernel import Effect, Now, Persist, Send, Start, Stored, Trace
 
 ORDER = {PROPOSAL: 0, PREVOTE: 1, PRECOMMIT: 2}
 UNSYNCED = 1 << 62
 """in place of a token: no sync covers the write yet"""
+ROUNDS = never_decreases(
+    "(height, round)",
+    lambda core: {
+        "present": (core.height, core.round),
+        "valid": (core.height, core.valid.round if core.valid else NO_ROUND),
+    },
+)
 
 Claim = tuple[str, int, str | None, int]
 """what a statement says at its height: (kind, round, value, valid round)"""
@@ -70,6 +80,7 @@ class _Process:
         self.unsynced: list[tuple[_Height, Claim]] = []
         self.state: tuple[int, int, int, int] = (0, 0, NO_ROUND, NO_ROUND)
         """height, round, locked round and valid round after the last step"""
+        self._rounds = NeverDecreases(ROUNDS)
         self.sent: Any = None
         self.snapshots: dict[int, int] = {}
         """height -> the token of the write that first held that snapshot, for the latest one"""
@@ -150,9 +161,8 @@ class _Process:
             self._reached(said.height, said.round)
         if said.value is None:
             voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
-            assert voters >= self.quorum or self._passed(at, said.round), (
-                f"the node signed a {name_of(said)} after receiving only {voters} prevotes"
-            )
+            if voters < self.quorum and (not self._passed(at, said.round)):
+                departs(f"the node signed a {name_of(said)} after receiving only {voters} prevotes")
         elif said.kind == PRECOMMIT:  # line 36
             assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
                 f"the node signed a {name_of(said)} without first logging a lock on that value"
@@ -165,7 +175,10 @@ class _Process:
                 + ("was not" if said.kind == PROPOSAL else "had no such proposal from")
                 + f" that round's proposer, {proposer}"
             )
-            assert said.valid_round >= at.locked_round, (
+            is_locked_value = at.lock is not None and said.value == at.lock.value
+            if is_locked_value and said.valid_round < at.locked_round:  # lines 23 and 29 allow it
+                departs(f"the node signed a {name_of(said)} without citing the round in which it was locked")
+            assert is_locked_value or said.valid_round >= at.locked_round, (
                 f"the node signed a {name_of(said)} with valid round {said.valid_round}, although it was "
                 f"locked in the later round {at.locked_round}"
             )
@@ -198,9 +211,10 @@ class _Process:
         """A statement or an offer leaves only once it is durable, and a batch only if it is valid and whole."""
         message = effect.message
         if type(message) is Offer:
-            assert self.snapshots.get(message.height, 0) <= max(self.stored, effect.after or 0), (
-                f"the node offered its snapshot for height {message.height} before logging it durably"
-            )
+            if self.snapshots.get(message.height, 0) > max(self.stored, effect.after or 0):
+                departs(
+                    f"the node offered its snapshot for height {message.height} before logging it durably"
+                )
         elif type(message) is Certificate and message.kind == PREVOTE:
             self.at(message.height).shared.add((effect.to, message.round))
         elif type(message) is Proposal and message.statement.by != self.core.id:
@@ -222,7 +236,7 @@ class _Process:
                 f"the node sent the {name_of(message)} with a batch that did not match the signed hash"
             )
 
-    def settle(self) -> None:
+    def settle(self, event: object, now: Now) -> None:
         """The state agrees with the log, and nothing in it goes back. The valid value is the newest with a quorum."""
         core, before = self.core, self.state
         at, valid = self.at(core.height), core.valid
@@ -243,20 +257,18 @@ class _Process:
         if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
             to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6
             knows = to == core.id or any((said.by, said.value) == (to, valid.value) for said in ended)
-            assert knows or (to, valid.round) in at.shared, (
-                f"the node counted a quorum of precommits in round {core.round}, but had not sent its "
-                f"certificate to the next proposer, {to} "
-                f"({name_of(valid)})"
-            )
+            if not knows and (to, valid.round) not in at.shared:
+                departs(
+                    f"the node counted a quorum of precommits in round {core.round}, but had not sent its "
+                    f"certificate to the next proposer, {to} "
+                    f"({name_of(valid)})"
+                )
         if state == before:
             return
         self.state = state
         if state[0] != before[0]:
             self.heights = {height: kept for height, kept in self.heights.items() if height >= core.height}
-        else:
-            assert state[1] >= before[1] and state[3] >= before[3], (
-                "the node's round or valid round decreased"
-            )
+        self._rounds(core, Step(core.id, event, now.monotonic_ns))
         assert state[3] >= state[2], (
             f"the node's valid round ({state[3]}) was earlier than its locked round ({state[2]})"
         )
@@ -277,7 +289,7 @@ class Voting:
     def __init__(self) -> None:
         self._processes: dict[str, _Process] = {}
 
-    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
             self._processes[node] = _Process(member.core, event.recovered)
         process, acted = self._processes[node], type(event) is Start
@@ -294,14 +306,15 @@ class Voting:
                 claim = data["kind"], data["round"], data["value"], data["valid_round"]
                 at = process.at(data["height"])
                 at.heard.setdefault(claim, set()).add(data["by"])
-                assert (
-                    data["by"] != node
-                    or data["kind"] == PROPOSAL
-                    or at.logged.get(claim, 0) <= process.stored
-                ), f"the node counted its own {data['kind']} before logging it durably"
+                if (
+                    data["by"] == node
+                    and data["kind"] != PROPOSAL
+                    and (at.logged.get(claim, 0) > process.stored)
+                ):
+                    departs(f"the node counted its own {data['kind']} before logging it durably")
             elif type(effect) is Persist:
                 process.write(effect)
                 acted = True
         core = process.core
         if acted or core.tally.agreed or core.round or core.valid is not None:
-            process.settle()
+            process.settle(event, now)

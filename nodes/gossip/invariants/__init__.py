@@ -29,8 +29,9 @@ Each check starts from what the step logged, sent or traced.
 | tables | none has far more entries than the node has a reason to keep |
 | growth | tombstones that all have are collected, an outdated log is compacted, and the long dead are removed |
 
-A rule must hold for every correct variant of the protocol. So deadlines have slack, and a node may skip work that a
-later message makes up for, though not for ever (``Observed.expect``).
+``require`` checks what every correct variant must do. ``by_design``, ``departs`` and ``Observed.expect`` check
+choices of this design (nodes/design_choices.py). Deadlines have slack, and a node may skip work that a later message
+makes up for, though not for ever.
 
 `steps` follows a run and `node` one node, `observed` holds the record that the rules share, and `specification` says
 what a log means. `rehearsal` applies the rules to a restarted copy of a node.

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from nodes.design_choices import departs
 from nodes.gossip.config import ADDRESS
 from nodes.gossip.core import PUSH_PULL, RECONNECT
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design
 from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.messages import (
     Claim,
@@ -51,16 +52,14 @@ class Exchanges:
             if self.attempts:  # a node that is joining takes further turns
                 self.attempts[-1] |= asked
         if targets and not asked:
-            raise AssertionError(
+            departs(
                 f"the node contacted no peer when its `{timer}` timer fired, although {targets[0]} was a valid target"
             )
         if targets:
             self.attempts.append(asked)
             if len(self.attempts) > len(targets):
                 if missed := {*targets}.difference(*self.attempts):
-                    raise AssertionError(
-                        f"the node left out {min(missed)} in a round of attempts to reconnect"
-                    )
+                    departs(f"the node left out {min(missed)} in a round of attempts to reconnect")
                 self.attempts.clear()
 
     def _check_joining(self, asked: set[str]) -> None:
@@ -77,7 +76,7 @@ class Exchanges:
         has_lost_most = len({*dead}.intersection(near)) >= 2 * (1 + len(seen.living(near)))
         if has_lost_most and config.reconnect_interval_ms >= 2 * config.probe_timeout_ms:
             soon_ns = seen.now.monotonic_ns + config.reconnect_interval_ms * MS * 3 // 4
-            require(
+            by_design(
                 seen.wakes(RECONNECT, soon_ns), "the node had lost most neighbours, but reconnected no sooner"
             )
 
@@ -94,12 +93,12 @@ class Exchanges:
                         told[claim.member] = claim.incarnation, claim.tags
         for claim in self._core.members.differing():
             if told.get(claim.member) != (claim.incarnation, claim.tags) and claim not in known:
-                raise AssertionError(f"the view that the node sent to {peer} left out {claim.member}")
+                departs(f"the view that the node sent to {peer} left out {claim.member}")
         if self._core.members.of(peer)[1] in GONE:
-            require(peer in told, f"the node did not tell {peer} that it was not a live member")
+            by_design(peer in told, f"the node did not tell {peer} that it was not a live member")
         seen.expect(vector, "send its version vector with its view")
         if vector and seen.was_away and not seen.has_joined:
-            require(
+            by_design(
                 vector.ask_replaced, "the node had been away, but did not ask which updates were overwritten"
             )
 
@@ -110,25 +109,27 @@ class Exchanges:
         if not message.answer:
             if core.config.tags:
                 is_announced = core.config.tags.items() <= dict(core.members.claim(core.id).tags).items()
-                require(is_announced, "the node had joined without announcing its tags")
+                by_design(is_announced, "the node had joined without announcing its tags")
             return
         responses = self._seen.sent(PushPull, src)
-        require(responses and not responses[0].answer, "the node did not respond to a request for its view")
+        by_design(responses and not responses[0].answer, "the node did not respond to a request for its view")
         self._check_whole(src, message.claims)
 
     def _check_address(self, src: str, message: PushPull) -> None:
         """Check that the node can respond to a peer that has moved, even if its incarnation is outdated."""
         for claim in message.claims:
             if claim.member == src and (address := dict(claim.tags).get(ADDRESS)):
-                require(self._core.address(src) == address, f"the node did not note the address of {src}")
+                by_design(self._core.address(src) == address, f"the node did not note the address of {src}")
 
     def check_stranger(self, src: str, message: Any) -> None:
         """Check that a seed which has left says so to an unlisted node only if that cannot make it start alone."""
         serves = type(message) is Compare and not message.syncing
         is_told = self._core.id in self._seen.told(src)
-        require(is_told or not serves, f"the node had left, and did not tell {src} so")
+        by_design(is_told or not serves, f"the node had left, and did not tell {src} so")
         is_silent = not (is_told or self._seen.sent(Compare, src) or self._seen.sent(Missing, src))
-        require(serves or is_silent, f"the node had left, but let the new node {src} start without a member")
+        by_design(
+            serves or is_silent, f"the node had left, but let the new node {src} start without a member"
+        )
 
     def check_referred(self, src: str, message: PushPull) -> None:
         """Check that a seed which has left names the members that it knew, and overrides nothing about them."""
@@ -141,23 +142,25 @@ class Exchanges:
             for claim in message.claims
         )
         if knows_departure and self._seen.now.monotonic_ns - self.left_ns >= half_ns:
-            require(told.keys() <= {core.id}, f"the node had left long ago, but still referred {src}")
+            by_design(told.keys() <= {core.id}, f"the node had left long ago, but still referred {src}")
             return
         for claim in core.members.differing():
             if claim.state == "alive" and claim.member not in mentioned:
-                require(claim.member in told, f"the node had left, and did not refer {src} to {claim.member}")
+                by_design(
+                    claim.member in told, f"the node had left, and did not refer {src} to {claim.member}"
+                )
         is_harmless = all(
             claim.incarnation <= 1 and claim.state == "alive"
             for claim in told.values()
             if claim.member != core.id
         )
-        require(is_harmless, "the node had left, but spread its outdated view")
+        by_design(is_harmless, "the node had left, but spread its outdated view")
 
     def check_timer(self, delay_ns: int) -> None:
         """Check that the node does not put off its periodic exchange."""
         seen, config = self._seen, self._core.config
         if delay_ns > SLACK * max(config.probe_interval_ms, config.gossip_interval_ms) * MS:
-            require(
+            by_design(
                 delay_ns <= SLACK * config.push_pull_interval_ms * MS,
                 "the node set its `push_pull` timer far beyond the configured interval",
             )
@@ -172,4 +175,4 @@ class Exchanges:
             config.push_pull_interval_ms // SLACK,
         )
         if not seen.wakes(PUSH_PULL, seen.now.monotonic_ns + soon_ms * MS):
-            raise AssertionError("the node had yet to join, sync or hand off, but no timer to try again soon")
+            departs("the node had yet to join, sync or hand off, but no timer to try again soon")

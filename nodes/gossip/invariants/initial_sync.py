@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from nodes.design_choices import departs
 from nodes.gossip.core import PUSH_PULL, Gossip
 from nodes.gossip.initial_sync import ASKED_MAX, age_max_ms
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design, require
 from nodes.gossip.invariants.specification import GONE, covers, merge
 from nodes.gossip.messages import (
     Compare,
@@ -70,7 +71,7 @@ class InitialSync:
         """Return this node and those that were empty so recently that they still count."""
         config, nodes = self._core.config, len(self._core.members.names)
         age_ms, hop_ms = age_max_ms(config, nodes), config.probe_timeout_ms + 2 * config.gossip_interval_ms
-        require(
+        by_design(
             HOPS / SLACK <= age_ms / hop_ms <= SLACK * max(HOPS, nodes),
             "the time for which a node counts as empty did not suit the time that its name travels",
         )
@@ -107,12 +108,12 @@ class InitialSync:
         if has_data:
             silent = {name for name in silent.intersection(members.near) if members.of(name)[1] not in GONE}
         if silent and not self._has_waited():
-            raise AssertionError(f"the node ended its initial sync before {min(silent)} had time to respond")
+            departs(f"the node ended its initial sync before {min(silent)} had time to respond")
         if not has_data and members.is_founder(members.me) and len(self._asked) < ASKED_MAX:
             for name in neighbours(self._core.config.overlay, members.names, members.me):
                 is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
                 if is_spare and name in silent and name not in self._asked:
-                    raise AssertionError(
+                    departs(
                         f"the node ended its initial sync empty, without asking whether {name} belonged to a cluster"
                     )
 
@@ -122,9 +123,9 @@ class InitialSync:
             empty_ms = self._now_ms - age_ms
             # A name from a third node must age in transit, or two nodes could keep it fresh between them.
             if empty_ms != self._said_ms.get(name) and empty_ms >= self._reported_ms.get(name, empty_ms):
-                raise AssertionError(f"the node reported {name} as empty more recently than it could know")
+                departs(f"the node reported {name} as empty more recently than it could know")
         if self._said_ms and not message.also_syncing and self._core.config.overlay != "mesh":
-            require(
+            by_design(
                 len(self._empty(self._said_ms)) == 1,
                 "the node passed on none of the empty nodes that it knew",
             )
@@ -133,9 +134,9 @@ class InitialSync:
         """Check that the node asks for the rest of a truncated response, but not again for a duplicate."""
         end = [update.dot for update in response.updates[-1:]]
         if covers(self._continued, end):
-            require(not seen.sent(Compare, src), "the node asked twice for the rest of a response")
+            by_design(not seen.sent(Compare, src), "the node asked twice for the rest of a response")
         else:
-            require(seen.sent(Compare, src), "the node did not ask for the rest of a truncated response")
+            by_design(seen.sent(Compare, src), "the node did not ask for the rest of a truncated response")
         merge(self._continued, end)
 
     def check_pending(self, seen: Observed) -> None:
@@ -148,7 +149,7 @@ class InitialSync:
         if self._has_waited() and not awaited:
             seen.expect(len(ahead) == len(self._offers), "end its initial sync after it had caught up")
             is_new = self._are_most(self._empty(self._said_ms))
-            require(
+            by_design(
                 not is_new,
                 "the node kept waiting for its initial sync, although a majority had reported having no data",
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from nodes.design_choices import departs
 from nodes.gossip.core import GOSSIP, PUSH_PULL, RECONNECT, Gossip
 from nodes.gossip.detector import INDIRECT, PROBE
 from nodes.gossip.invariants.agreement import Agreement
@@ -12,7 +13,14 @@ from nodes.gossip.invariants.clients import OF_DATA, Clients
 from nodes.gossip.invariants.data import Data
 from nodes.gossip.invariants.exchanges import Exchanges
 from nodes.gossip.invariants.initial_sync import InitialSync
-from nodes.gossip.invariants.observed import NODES_MAX, SLACK, WITH_CLAIMS, Cluster, Observed, require
+from nodes.gossip.invariants.observed import (
+    NODES_MAX,
+    SLACK,
+    WITH_CLAIMS,
+    Cluster,
+    Observed,
+    by_design,
+)
 from nodes.gossip.invariants.probes import Probes
 from nodes.gossip.invariants.repair import Repair
 from nodes.gossip.invariants.rumours import Rumours
@@ -128,7 +136,7 @@ class Node:
         self._repair.log_changed()
         self._successors.log_changed()
         self._agreement.same.clear()
-        require(
+        by_design(
             self._is_ready != self.seen.logged.syncing, "the node's trace misreported whether it was ready"
         )
 
@@ -177,7 +185,7 @@ class Node:
         if kind in WITH_UPDATES and message.updates:
             self._rumours.updates_sent(message.updates, is_repair=kind is Missing)
         if send.to == self._core.id:
-            raise AssertionError("the node sent a message to itself")
+            departs("the node sent a message to itself")
 
     def _probe_sent(self, message: Ping | Ack) -> None:
         if message.same:
@@ -193,13 +201,13 @@ class Node:
         interval_ns = self._intervals_ns.get(name)
         if interval_ns is not None:
             if timer.delay_ns_max > SLACK * interval_ns:
-                raise AssertionError(f"the node set its `{name}` timer far beyond the configured interval")
+                departs(f"the node set its `{name}` timer far beyond the configured interval")
             if name == PROBE and SLACK * timer.delay_ns_min < interval_ns and type(event) is Timer:
-                require(self._core.config.aligned, "the node left its probe too little time")
+                by_design(self._core.config.aligned, "the node left its probe too little time")
             seen.expect(name not in seen.timers, "let its `{}` timer fire before it set it again", name)
             if name != RECONNECT and self._core.config.aligned:
                 is_aligned = not (seen.now.monotonic_ns + timer.delay_ns_max) % interval_ns
-                require(is_aligned, f"the node's `{name}` timer ignored the setting `aligned`")
+                by_design(is_aligned, f"the node's `{name}` timer ignored the setting `aligned`")
         elif name == PUSH_PULL and len(self._core.members.names) <= NODES_MAX:
             self._exchanges.check_timer(timer.delay_ns_max)
         elif name == SUSPICION:
@@ -261,6 +269,8 @@ class Node:
 
     def _received(self, src: str, message: Any) -> None:
         kind = type(message)
+        if self._probes.unanswered:
+            self._probes.heard(src)
         if kind is PushPull and not message.answer:
             self.seen.has_joined = True
         if kind in WITH_CLAIMS and message.claims:
@@ -324,7 +334,7 @@ class Node:
         elif type(event) is Start:
             self._view.check_recovered(event)
             if self._core.config.new_writer and not seen.cluster.is_embedded:
-                require(seen.written, "the node did not log its new writer ID")
+                by_design(seen.written, "the node did not log its new writer ID")
             self._check_periodic()
         if self._suspicions.has_changed:
             self._suspicions.check_timer()
@@ -336,7 +346,7 @@ class Node:
     def _check_periodic(self) -> None:
         for name in PERIODIC:
             if name not in self.seen.timers:
-                raise AssertionError(f"the node did not restart its `{name}` timer")
+                departs(f"the node did not restart its `{name}` timer")
 
     def _fired(self, timer: str) -> None:
         self._check_periodic()
@@ -399,7 +409,7 @@ class Node:
         self._reports = []
         for send in seen.sends:
             is_probing = type(send.message) in (Ping, Ack) and send.message.seq
-            require(not is_probing, "the node took part in a probe after it had left")
+            by_design(not is_probing, "the node took part in a probe after it had left")
         message = event.message if type(event) is Receive else None
         if type(message) is Compare and covers(message.have, seen.logged.have.items()):
             exchanges.has_handed_off = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any
 
+from nodes.design_choices import departs
 from nodes.gossip.core import Gossip
 from nodes.gossip.invariants.specification import GONE, Logged, Made
 from nodes.gossip.messages import (
@@ -36,8 +37,17 @@ NODES_MAX = 32
 
 
 def require(holds: object, why: str, *dots: Dot) -> None:
+    """Check a requirement of the protocol."""
     if not holds:
+        __tracebackhide__ = True
         raise AssertionError(why.format(*map(text, dots)))
+
+
+def by_design(holds: object, why: str, *dots: Dot) -> None:
+    """Check a choice of this design."""
+    if not holds:
+        __tracebackhide__ = True
+        departs(why.format(*map(text, dots)))
 
 
 class Checksums:
@@ -139,4 +149,5 @@ class Observed:
         skips, since_ns = self._skips.get((work, peer), (0, now_ns))
         self._skips[work, peer] = skips + 1, since_ns
         if skips >= SKIPS_MAX and now_ns - since_ns > self.core.config.probe_interval_ms * MS:
-            raise AssertionError(f"the node repeatedly failed to {work.format(peer)}")
+            __tracebackhide__ = True
+            departs(f"the node repeatedly failed to {work.format(peer)}")

@@ -6,8 +6,9 @@ from collections import deque
 
 import msgspec
 
+from nodes.design_choices import departs
 from nodes.gossip.detector import INDIRECT
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design
 from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.messages import (
     Ack,
@@ -32,6 +33,8 @@ class _Probe(msgspec.Struct, gc=False):
     health: int
     helpers: int = 0
     nacks: int = 0
+    was_heard: bool = False
+    """whether any message of the target has arrived, which a node may take for an answer"""
 
 
 class Probes:
@@ -56,6 +59,11 @@ class Probes:
         self.owed: list[int] = []
         """those of them for which no nack was sent yet"""
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the last probe has brought no sign of life."""
+        return bool(self.unanswered) and not (self._probe and self._probe.was_heard)
+
     def period(self) -> None:
         """Check a step of the ``probe`` timer."""
         seen, core = self._seen, self._core
@@ -64,14 +72,14 @@ class Probes:
                 self._begun(send.to, send.message)
                 return
         if not seen.sends:
-            require(
+            by_design(
                 not seen.living(core.members.near), "the node contacted no peer when its `probe` timer fired"
             )
             self._probe, self._idle = None, 0
             return
         self._idle += 1
         most = self._probe.health if self._probe else core.config.awareness_max_multiplier
-        require(self._idle <= most, "the node skipped more probes than its local health allows")
+        by_design(self._idle <= most, "the node skipped more probes than its local health allows")
 
     def _begun(self, target: str, ping: Ping) -> None:
         seen, core, config = self._seen, self._core, self._core.config
@@ -81,12 +89,12 @@ class Probes:
         incarnation, state = core.members.of(target)
         health, near = core.membership.health, core.members.near
         if state == "suspect" and config.lifeguard:
-            require(
+            by_design(
                 target in seen.told(target), "the node probed a suspect without telling it of the suspicion"
             )
         if health:
             is_allowed = config.lifeguard and 0 < health < config.awareness_max_multiplier
-            require(is_allowed, "the node's local health was outside its configured range")
+            by_design(is_allowed, "the node's local health was outside its configured range")
         if config.indirect_checks and len(near) > 2:
             self._check_timeout(1 + health)
         self._probe = _Probe(ping.seq, target, incarnation, core.membership.incarnation, health)
@@ -96,45 +104,48 @@ class Probes:
         self.targets.append(target)
         if len(self.targets) >= 2 * len(near):
             if missed := {*seen.living(near)}.difference(self.targets):
-                raise AssertionError(f"the node did not probe {min(missed)} in two rounds")
+                departs(f"the node did not probe {min(missed)} in two rounds")
             self.targets.clear()
 
     def _check_timeout(self, factor: int) -> None:
         """Check that both the direct probe and the indirect ones get their share of the period."""
         seen, now_ns = self._seen, self._seen.now.monotonic_ns
         latest_ns = (self._timeout_ns + self._core.config.probe_interval_ms * MS) // 2
-        require(
+        by_design(
             seen.wakes(INDIRECT, now_ns + factor * latest_ns),
             "the node began a probe with no timer for indirect probes",
         )
-        require(
-            SLACK * (seen.timers[INDIRECT] - now_ns) >= factor * self._timeout_ns,
+        by_design(
+            SLACK * (seen.timers.get(INDIRECT, now_ns) - now_ns) >= factor * self._timeout_ns,
             "the node gave its direct probe too little time",
         )
 
     def _check_number(self, seq: int) -> None:
         if seq in self._relays or (self._probe is not None and seq == self._probe.seq):
-            raise AssertionError("the node gave two probes the same number")
+            departs("the node gave two probes the same number")
 
     def _check_ended(self, probe: _Probe) -> None:
         core = self._core
         health = core.membership.health
-        if self.unanswered:
+        if self.unanswered and not probe.was_heard:
             has_changed = core.members.of(probe.target) != (probe.incarnation, "alive")
-            require(has_changed, "the node did not suspect the target of an unanswered probe")
-        require(
+            by_design(has_changed, "the node did not suspect the target of an unanswered probe")
+        by_design(
             SLACK * self._idle >= probe.health, "the node found itself slow, but gave its probe no more time"
         )
         if not core.config.lifeguard or core.membership.incarnation != probe.own_incarnation:
             return  # a refutation changes the health too
         if not self.unanswered:
-            require(not health or health < probe.health, "an answered probe did not improve the local health")
-        elif probe.nacks < probe.helpers or not probe.helpers:
+            by_design(
+                not health or health < probe.health, "an answered probe did not improve the local health"
+            )
+        elif not probe.was_heard and (probe.nacks < probe.helpers or not probe.helpers):
             is_worse = health > probe.health or health == core.config.awareness_max_multiplier - 1
-            require(is_worse, "a probe that lacked nacks did not worsen the local health")
+            by_design(is_worse, "a probe that lacked nacks did not worsen the local health")
         else:
-            require(
-                health <= probe.health, "a probe worsened the local health, although all nacks had arrived"
+            by_design(
+                health <= probe.health + 1 + max(0, probe.helpers - probe.nacks),
+                "a probe cost more local health than its missing responses",
             )
 
     def timed_out(self) -> None:
@@ -146,24 +157,28 @@ class Probes:
         helpers = [send.to for send in seen.sends if send.message == request]
         probe.helpers = len(helpers)
         others = {*helpers} - {probe.target}
-        require(
+        by_design(
             len(others) == len(helpers), "the node asked one member twice, or the target, to probe for it"
         )
         members, wanted = self._core.members, self._core.config.indirect_checks
-        require(len(helpers) <= wanted, "the node asked for more indirect probes than `indirect_checks`")
-        if len(helpers) < wanted and members.of(probe.target)[1] not in GONE:
+        by_design(len(helpers) <= wanted, "the node asked for more indirect probes than `indirect_checks`")
+        if len(helpers) < wanted and not probe.was_heard and members.of(probe.target)[1] not in GONE:
             able = [name for name in seen.living(members.near) if members.of(name)[1] == "alive"]
             if idle := {*able} - others - {probe.target}:
-                raise AssertionError(f"the node's probe timed out, but it did not ask {min(idle)} to try")
+                departs(f"the node's probe timed out, but it did not ask {min(idle)} to try")
 
     def pinged(self, src: str, ping: Ping) -> Ack:
         """Return the response."""
         for send in self._seen.sends:
             ack = send.message
             if type(ack) is Ack and send.to == src and ack.seq == ping.seq:
-                require(ack.wall_ns == self._seen.now.wall_ns, "an ack did not carry the node's wall clock")
+                by_design(ack.wall_ns == self._seen.now.wall_ns, "an ack did not carry the node's wall clock")
                 return ack
         raise AssertionError(f"the node did not acknowledge a ping from {src}")
+
+    def heard(self, src: str) -> None:
+        if self._probe is not None and src == self._probe.target:
+            self._probe.was_heard = True
 
     def nacked(self, nack: Nack) -> None:
         if self._probe is not None and nack.seq == self._probe.seq:
@@ -177,10 +192,10 @@ class Probes:
         forwarded = [send for send in seen.sends if type(send.message) is Ack]
         for send in forwarded:
             is_asked = relay is not None and (send.to, send.message.seq) == relay[:2]
-            require(is_asked, "the node forwarded an ack that answered no request of the receiver")
-            require(not send.message.wall_ns, "a forwarded ack carried a clock reading")
+            by_design(is_asked, "the node forwarded an ack that answered no request of the receiver")
+            by_design(not send.message.wall_ns, "a forwarded ack carried a clock reading")
         if relay is not None and seen.now.monotonic_ns < relay[2] + self._timeout_ns:
-            require(forwarded, "the node did not forward the ack of an indirect probe")
+            by_design(forwarded, "the node did not forward the ack of an indirect probe")
         if ack.seq in self.owed:
             self.owed.remove(ack.seq)
 
@@ -188,8 +203,8 @@ class Probes:
         seen = self._seen
         pings = seen.sent(Ping, request.target)
         is_member = request.target != self._core.id and not self._core.members.has_left(request.target)
-        require(pings or not is_member, "the node ignored a request to probe a member")
-        require(not seen.sent(Ack, src), "the node acknowledged an indirect probe before its target did")
+        by_design(pings or not is_member, "the node ignored a request to probe a member")
+        by_design(not seen.sent(Ack, src), "the node acknowledged an indirect probe before its target did")
         for ping in pings:
             self._check_number(ping.seq)
             self._relays[ping.seq] = src, request.seq, seen.now.monotonic_ns
@@ -211,7 +226,7 @@ class Probes:
             if self._relays[seq][:2] == (to, nack.seq):
                 self.owed.remove(seq)
                 waited_ns = now_ns - self._relays[seq][2]
-                require(
+                by_design(
                     SLACK * waited_ns >= self._timeout_ns,
                     "the node sent a nack before the target could respond",
                 )
@@ -220,6 +235,6 @@ class Probes:
     def check_owed(self) -> None:
         if self._core.config.lifeguard:
             due_ns = self._relays[self.owed[0]][2] + self._timeout_ns
-            require(
+            by_design(
                 self._seen.wakes(RELAY, due_ns), "an indirect probe had no timer that sends its nack in time"
             )

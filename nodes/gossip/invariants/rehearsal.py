@@ -12,8 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from hashlib import sha256
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import asdict, replace
 
@@ -26,9 +25,10 @@ from nodes.gossip.invariants.specification import merge
 from nodes.gossip.invariants.successors import ROUNDS
 from nodes.gossip.invariants.view import check_overlay
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
+from nodes.invariants.declared import Step
+from nodes.invariants.tables import Tables
+from nodes.invariants.trial_choices import TrialChoices
 from nodes.kernel import Now, Receive, Request, Start, Stored, Timer
-
-T = TypeVar("T")
 
 MOVES = 16
 PERIODS = SLACK * ROUNDS + 2
@@ -59,29 +59,16 @@ EXTREMES: dict[str, tuple[Any, ...]] = {
 """At each start, about half of these settings take one of their values."""
 
 
-class _Choices:
-    """Random numbers that depend only on a text, and leave the run's own as they are."""
-
-    def __init__(self, seed: str) -> None:
-        self._state = seed.encode()
-
-    def below(self, n: int) -> int:
-        self._state = sha256(self._state).digest()
-        return int.from_bytes(self._state) % n
-
-    def choice(self, items: Sequence[T]) -> T:
-        return items[self.below(len(items))]
-
-
 class Rehearsal:
     """One imagined future of the node ``real``, which has received the messages and requests ``past``."""
 
-    def __init__(self, real: Node, past: Iterable[Receive | Request]) -> None:
+    def __init__(self, real: Node, past: Iterable[Receive | Request], tables: Tables) -> None:
+        self._tables = tables
         self._real = self._core = real.seen.core
         self._node = real
         self._cluster = real.seen.cluster.copy()
         self._now = real.seen.now
-        self._choices = _Choices(f"{real.seen.logged.origin} {self._now.monotonic_ns}")
+        self._choices = TrialChoices(f"{real.seen.logged.origin} {self._now.monotonic_ns}")
         self._peers = [name for name in self._real.members.names if name != self._real.id]
         self._events: list[Any] = []
         kinds: dict[Any, list[Any]] = {}
@@ -267,6 +254,9 @@ class Rehearsal:
         wait_ns = max(0, seen.timers[timer] - self._now.monotonic_ns)
         self._now = Now(self._now.monotonic_ns + wait_ns, self._now.wall_ns + wait_ns)
         self._handle(Timer(timer))
+        if timer == PROBE:
+            step = Step(f"a copy of {self._real.id}", Timer(timer), self._now.monotonic_ns)
+            self._tables.tick(self._core, step, len(self._peers))
         for send in seen.sends:
             if type(send.message) is Ping and send.to in answering:
                 wall_ns = self._now.wall_ns + HOUR_NS * self._choices.choice((-1, 0, 1))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.gossip.invariants.observed import COMPARED_MAX, SLACK, Observed, require
+from nodes.design_choices import departs
+from nodes.gossip.invariants.observed import COMPARED_MAX, SLACK, Observed, by_design
 from nodes.gossip.invariants.specification import covers, merge, place
 from nodes.gossip.invariants.tables import check_size
 from nodes.gossip.messages import (
@@ -56,9 +57,9 @@ class Repair:
 
     def check_vector(self, message: Compare) -> None:
         if message.syncing != self._logged.syncing:
-            raise AssertionError("the node misreported whether its initial sync was pending")
+            departs("the node misreported whether its initial sync was pending")
         if message.have != self._logged.have and self._seen.written == self._seen.stored:
-            raise AssertionError("the node sent a version vector that did not match its log")
+            departs("the node sent a version vector that did not match its log")
         if not self._core.membership.left:
             self._check_part(message.replaced)
         for member, have in dict(message.others).items() if message.others else ():
@@ -81,7 +82,7 @@ class Repair:
         self._total = total
         needed = len(have) + total // self._core.config.reported_updates_max
         if self._unreported and self._parts > SLACK * needed:
-            raise AssertionError(
+            departs(
                 f"two rounds of comparisons did not report update {text(self._unreported[0])} as overwritten"
             )
 
@@ -157,18 +158,18 @@ class Repair:
         for part in parts:
             for update in part.updates:
                 if update.after > reached.get(update.origin, 0):
-                    raise AssertionError(f"a repair had update {text(update.dot)}, but not its predecessor")
+                    departs(f"a repair had update {text(update.dot)}, but not its predecessor")
                 reached[update.origin] = max(update.seq, reached.get(update.origin, 0))
-        require(len(parts) <= most, "a repair had more messages than `repair_messages_max`")
+        by_design(len(parts) <= most, "a repair had more messages than `repair_messages_max`")
         if parts and not covers(reached, self._logged.have.items()):
             if len(parts) == most:
                 # A node holds itself as left until it has joined, and only a member invites more.
                 must_invite = request.syncing and not self._core.members.has_left(self._core.id)
-                require(
+                by_design(
                     parts[-1].more or not must_invite, "a repair for an empty node was cut short silently"
                 )
             else:
-                require(
+                by_design(
                     self._seen.written > self._seen.stored, "a repair left out updates that the peer lacked"
                 )
 
@@ -179,9 +180,7 @@ class Repair:
         have = self._logged.have
         for update in updates:
             if update.after <= have.get(update.origin, 0) < update.seq:
-                raise AssertionError(
-                    f"the node did not log update {text(update.dot)}, which continued its log"
-                )
+                departs(f"the node did not log update {text(update.dot)}, which continued its log")
 
     def reported(self, report: Compare | Missing) -> None:
         waiting = report.have, report.replaced
@@ -200,7 +199,7 @@ class Repair:
             few = range(first, last + 1) if last - first < len(live) else [seq for _, seq in live]
             for seq in few:
                 if (origin, seq) in live and first <= seq <= last:
-                    raise AssertionError(
+                    departs(
                         f"the node kept update {text((origin, seq))}, which a peer had reported as overwritten"
                     )
         return True
@@ -222,7 +221,9 @@ class Repair:
         for update in log.missing({}) if self._quiet == QUIET_PERIODS else ():
             if update.dot not in self._logged.live and update.seq < have[update.origin]:
                 is_needed = not covers(have, update.over)
-                require(is_needed, "the node kept tombstone {}, which all live members had shown", update.dot)
+                by_design(
+                    is_needed, "the node kept tombstone {}, which all live members had shown", update.dot
+                )
 
     # --- reports of overwritten updates -------------------------------------------------------------------
 
@@ -231,7 +232,7 @@ class Repair:
         logged = self._logged
         named = sum(last - first + 1 for report in reports for _, first, last in report.replaced)
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
-        require(
+        by_design(
             is_whole,
             "the node's reports in this step named a wrong count of overwritten updates",
         )
@@ -246,7 +247,7 @@ class Repair:
             if lags and len(reports) < WAITING_MAX and event.src in self._cluster.logs:
                 self._check_handoff(event.src, event.message.have, reports)
             awaited = self._logged.have | self._replica.log.unmet_needs()
-            require(
+            by_design(
                 all(report.have == awaited for report in reports),
                 "the node sent a version vector that did not match its stored and pending updates",
             )

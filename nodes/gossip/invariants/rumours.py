@@ -7,9 +7,10 @@ from typing import Any
 
 import msgspec
 
+from nodes.design_choices import departs
 from nodes.gossip.core import GOSSIP
 from nodes.gossip.invariants.data import Data
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design
 from nodes.gossip.log import JOINED_BYTES_MAX
 from nodes.gossip.messages import (
     Claim,
@@ -51,7 +52,7 @@ class Rumours:
 
     def updates_sent(self, updates: tuple[Update, ...], *, is_repair: bool) -> None:
         self._allowance -= not is_repair
-        require(self._allowance >= 0, "the node gossiped its updates far more often than `retransmit_mult`")
+        by_design(self._allowance >= 0, "the node gossiped its updates far more often than `retransmit_mult`")
         if updates == self._checked:
             return
         self._checked, are_joined = updates, False
@@ -65,7 +66,7 @@ class Rumours:
             followed = {(update.origin, update.after) for update in updates}
             for update in updates:
                 if update.joined:
-                    require(
+                    by_design(
                         update.dot in followed,
                         "the node sent update {} without the one joined to it",
                         update.dot,
@@ -82,36 +83,32 @@ class Rumours:
             if update.joined and update.origin == self._seen.logged.origin and update.seq > self._recovered:
                 count, size = count + 1, size + len(_encode(update.value))
                 fits = count < self._core.config.joined_updates_max and size <= JOINED_BYTES_MAX
-                require(fits, "the group of updates joined to {} exceeded its limit", update.dot)
+                by_design(fits, "the group of updates joined to {} exceeded its limit", update.dot)
             else:
                 count = size = 0
 
     def _check_size(self, items: Sequence[Any]) -> None:
         if len(items) > 1 and sum(map(len, map(_encode, items))) > self._core.config.message_bytes_max:
-            raise AssertionError(
-                "the node exceeded `message_bytes_max` with a message that it could have split"
-            )
+            departs("the node exceeded `message_bytes_max` with a message that it could have split")
 
     def check_queued(self) -> None:
         seen, core = self._seen, self._core
         if self.members and not core.membership.news:
-            raise AssertionError(
-                f"the node dropped its news about {min(self.members)} before it had sent it often enough"
-            )
+            departs(f"the node dropped its news about {min(self.members)} before it had sent it often enough")
         if self.updates and not core.replica.news:
             for dot, token in [*self.updates.items()]:
                 if token > seen.stored:
                     break
-                require(dot not in seen.logged.live, "the node neither sent nor queued update {}", dot)
+                by_design(dot not in seen.logged.live, "the node neither sent nor queued update {}", dot)
                 del self.updates[dot]
         if GOSSIP not in seen.timers and (core.membership.news or core.replica.news):
-            require(not seen.living(core.members.near), "the node had news, but no `gossip` timer")
+            by_design(not seen.living(core.members.near), "the node had news, but no `gossip` timer")
 
     def check_round(self) -> None:
         """Check a step of the ``gossip`` timer."""
         seen, core = self._seen, self._core
         self.check_queued()
-        require(
+        by_design(
             len({send.to for send in seen.sends}) <= core.config.gossip_nodes,
             "the node gossiped to more peers than `gossip_nodes`",
         )

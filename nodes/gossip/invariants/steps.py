@@ -9,10 +9,14 @@ from typing import Any
 
 from nodes.description import WatchesSyncs
 from nodes.gossip.core import Gossip
+from nodes.gossip.detector import PROBE
 from nodes.gossip.invariants.node import Node
 from nodes.gossip.invariants.observed import NODES_MAX, Cluster
 from nodes.gossip.invariants.rehearsal import Rehearsal
-from nodes.kernel import Effect, Now, Receive, Request, Start
+from nodes.gossip.invariants.tables import LIMITS
+from nodes.invariants.declared import Step
+from nodes.invariants.tables import Tables
+from nodes.kernel import Effect, Now, Receive, Request, Start, Timer
 
 REHEARSAL_STEPS = 120
 """the least steps between two rehearsals. The gaps grow with the run, so a long one pays little for them"""
@@ -32,6 +36,7 @@ class Steps(WatchesSyncs):
         self._cluster = Cluster(is_embedded=is_embedded)
         self._nodes: dict[str, Node] = {}
         self._past: dict[str, deque[Receive | Request]] = defaultdict(partial(deque, maxlen=PAST_MAX))
+        self._tables = Tables(LIMITS)
         self._steps = 0
         self._rehearsal_step = REHEARSAL_STEPS
 
@@ -41,6 +46,8 @@ class Steps(WatchesSyncs):
             self._cluster.has_losses |= node in self._nodes and not event.recovered
             self._nodes[node] = Node(core, self._cluster, event.recovered)
         self._nodes[node].step(event, effects, now)
+        if kind is Timer and event.name == PROBE:
+            self._tables.tick(core, Step(node, event, now.monotonic_ns), len(core.members.names))
         self._steps += 1
         # A subclass may need more than its settings to be copied.
         if (
@@ -51,7 +58,7 @@ class Steps(WatchesSyncs):
             self._past[node].append(event)
             if self._steps >= self._rehearsal_step and len(self._cluster.made.updates) <= UPDATES_MAX:
                 self._rehearsal_step = self._steps + REHEARSAL_STEPS + self._steps // 4
-                Rehearsal(self._nodes[node], self._past[node]).check()
+                Rehearsal(self._nodes[node], self._past[node], self._tables).check()
 
     def synced(self, node: str, token: int) -> None:
         self._nodes[node].data.synced(token)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design, require
 from nodes.gossip.invariants.specification import covers
 from nodes.gossip.messages import Have, Ping
 
@@ -58,12 +58,12 @@ class Successors:
             self._lacking, self._rounds = set(), self._rounds + 1
         wanted = ROUNDS * (1 if self._core.config.overlay == "mesh" else members.size)
         if not self._core.replica.log.complete:
-            require(
+            by_design(
                 self._rounds <= SLACK * wanted, "the node kept waiting for a successor that no member had"
             )
             return False
-        require(not misses_member, "the node gave up a successor that a missing member might have had")
-        require(
+        by_design(not misses_member, "the node gave up a successor that a missing member might have had")
+        by_design(
             self.unmet == self._lost
             or SLACK * self._rounds >= wanted
             or SLACK * self._agreed >= ROUNDS * members.size,

@@ -7,7 +7,8 @@ from typing import Any
 
 import msgspec
 
-from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.design_choices import departs
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design, require
 from nodes.gossip.invariants.probes import Probes
 from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.membership import SUSPICION
@@ -61,7 +62,9 @@ class Suspicions:
         if not sends or any(
             type(send.message) is Ping and send.message.seq for send in sends
         ):  # the probe is over
-            self.heard(claim)
+            self._accusers.setdefault(member, set()).add((claim.incarnation, claim.by))
+            if self._probes.has_failed:
+                self.heard(claim)
 
     def changed(self, claim: Claim, was: State, event: Any) -> None:
         member = claim.member
@@ -84,9 +87,9 @@ class Suspicions:
         if type(event) is not Timer:
             if claim.state == "dead" and was not in GONE:
                 is_shared = any(by != claim.by for _, by in accusers)
-                require(is_shared, f"the node marked {member} as dead based on a report from only one node")
+                by_design(is_shared, f"the node marked {member} as dead based on a report from only one node")
                 is_rumour = type(event.message) is not PushPull
-                require(
+                by_design(
                     is_rumour,
                     f"the node took the death of {member} from a view that may predate a partition's end",
                 )
@@ -97,7 +100,7 @@ class Suspicions:
             )
         else:
             timeout_ns = self._least_ns(len(accusers))
-            require(
+            by_design(
                 before is not None and before.since_ns + timeout_ns <= self._seen.now.monotonic_ns,
                 f"the node declared {member} dead without having suspected that incarnation for a whole timeout",
             )
@@ -141,6 +144,4 @@ class Suspicions:
             if self._is_lengthened(one.size or nodes) and not is_confirmed:
                 timeout_ns *= config.suspicion_max_timeout_mult
             if not self._seen.wakes(SUSPICION, one.since_ns + SLACK * timeout_ns):
-                raise AssertionError(
-                    f"the node suspected {member}, but had no timer that ends the suspicion in time"
-                )
+                departs(f"the node suspected {member}, but had no timer that ends the suspicion in time")

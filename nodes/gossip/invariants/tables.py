@@ -1,24 +1,36 @@
 """The rule that no table holds more entries than the node has a reason to keep.
 
-A leak shows in no effect, so this rule reads private state. It uses only sizes, and skips a table that has moved.
+A leak shows in no effect, so this rule reads private state. These limits depend on what the node has received;
+the others stand beside their tables.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sized
 from typing import Any
 
-from nodes.gossip import clocks
+from nodes.design_choices import departs, unchecked
+from nodes.gossip import clocks, membership
 from nodes.gossip.invariants.observed import SLACK, Observed
+from nodes.gossip.log import TABLE_LIMITS as LOG_LIMITS
 
 SPARE = 2
 """how many useless entries any table may have"""
+LIMITS: dict[str, Any] = {
+    "clocks": clocks.TABLE_LIMITS,
+    "membership": membership.TABLE_LIMITS,
+    "replica.log": LOG_LIMITS,
+    "replica": dict.fromkeys(("_unsent", "_gone", "_waiting", "data._cells", "data._doomed._last")),
+    "detector": dict.fromkeys(("_relays", "_nacked")),
+    "": dict.fromkeys(("out._effects", "membership.news._sent", "replica.news._sent")),
+}
 
 
 def check_size(owner: Any, name: str, most: int) -> None:
-    table = getattr(owner, name, None)
-    if isinstance(table, Sized) and len(table) > most:
-        raise AssertionError(
+    table: Any = getattr(owner, name, None)
+    if not hasattr(table, "__len__"):
+        unchecked(f"the limit of `{type(owner).__name__}.{name}` does not fit the code")
+    elif len(table) > most:
+        departs(
             f"the table `{type(owner).__name__}.{name}` had {len(table)} entries; expected at most {most}"
         )
 
@@ -37,16 +49,13 @@ def check_tables(seen: Observed, *, relays: int, unarrived: int, early: int) -> 
         (replica, "_unsent", seen.written - seen.stored),
         (replica.data, "_cells", live),
         (getattr(replica.data, "_doomed", None), "_last", unarrived),
-        (log, "_partners", kept),
         (log, "_tombstones", kept - live),
     ]
     if log.complete:
         needed.append((replica, "_gone", unarrived))
     for owner, name, count in needed:
         check_size(owner, name, SLACK * count + SPARE)
-    check_size(core.clocks, "_asked", clocks.ASKED_MAX + SPARE)
-    check_size(core.clocks, "_heard", clocks.HEARD_MAX + SPARE)
-    buffers = getattr(log, "_early", None)
+    buffers = getattr(log, "_early", None)  # its own limit warns if it has moved
     for buffer in buffers.values() if type(buffers) is dict else ():
         if type(buffer) is dict and len(buffer) > max(early, core.config.early_updates_max):
-            raise AssertionError("the node buffered more updates of one writer than `early_updates_max`")
+            departs("the node buffered more updates of one writer than `early_updates_max`")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from nodes.gossip import clocks
-from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.observed import Observed, by_design
 from nodes.gossip.messages import (
     Ack,
     Update,
@@ -74,14 +74,14 @@ class Timestamps:
         if bounds := self._median():
             time_ns = self._seen.now.wall_ns - off_ms * MS
             is_right = bounds[0] - STATUS_STEP_NS <= time_ns <= bounds[1] + STATUS_STEP_NS
-            require(is_right, "the clock offset in the node's status was not that from the median clock")
+            by_design(is_right, "the clock offset in the node's status was not that from the median clock")
 
     def check(self, update: Update, request: dict[str, Any], seen_ns: int) -> None:
         """Check a new update. ``seen_ns`` is the latest timestamp that it overwrites."""
         now, slack_ns = self._seen.now, self._core.config.clock_off_max_ms * MS
         if self._core.members.alone:
             is_own = abs(update.stamp - max(now.wall_ns, seen_ns)) <= slack_ns
-            require(
+            by_design(
                 is_own,
                 "the node was the only member, but the timestamp of update {} was far from its own clock",
                 update.dot,
@@ -89,14 +89,14 @@ class Timestamps:
         elif self._earliest_ns is None:
             if request["type"] == "write" and not self._seen.cluster.is_embedded:
                 loses = update.stamp <= seen_ns + MS
-                require(loses, "update {} was stamped by a clock that no peer had confirmed", update.dot)
+                by_design(loses, "update {} was stamped by a clock that no peer had confirmed", update.dot)
         elif self._answers:
             is_timely = update.stamp + slack_ns >= min(now.wall_ns, now.monotonic_ns + self._earliest_ns)
-            require(
+            by_design(
                 is_timely,
                 "the timestamp of update {} was behind both the node's own clock and its peers' clocks",
                 update.dot,
             )
             if bounds := self._median():
                 is_right = bounds[0] <= update.stamp <= max(bounds[1], seen_ns) + MS
-                require(is_right, "the timestamp of update {} was far from the median clock", update.dot)
+                by_design(is_right, "the timestamp of update {} was far from the median clock", update.dot)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Any
 
+from nodes.design_choices import departs
 from nodes.gossip.config import ADDRESS
-from nodes.gossip.invariants.observed import NODES_MAX, Observed, require
+from nodes.gossip.invariants.observed import NODES_MAX, Observed, by_design, require
 from nodes.gossip.invariants.specification import GONE, RANK
 from nodes.gossip.invariants.suspicions import Suspicions
 from nodes.gossip.messages import (
@@ -94,11 +95,11 @@ class View:
         if held.state != "alive":
             return
         if held.incarnation == claim.incarnation:
-            require(
+            by_design(
                 held.tags >= claim.tags, "the node kept the lesser of two sets of tags of one incarnation"
             )
         elif claim.state != "alive" and kind is not PushPull and core.config.overlay != "mesh":
-            require(
+            by_design(
                 member in self._seen.told(src), f"the node did not pass the refutation of {member} to {src}"
             )
 
@@ -118,9 +119,9 @@ class View:
                 claim, src, {core.id, src} if is_cut_off else {core.id} if kind is Ping else set()
             )
             if claim.state != "left" and core.config.lifeguard and core.config.awareness_max_multiplier > 1:
-                require(core.membership.health, "an accusation did not worsen the local health")
+                by_design(core.membership.health, "an accusation did not worsen the local health")
             if claim.state in GONE:
-                require(
+                by_design(
                     core.given_up,
                     "the node learned that it had been declared dead or removed, but did not "
                     "schedule a check for overwritten updates",
@@ -144,9 +145,7 @@ class View:
                 f"it held itself {state} in incarnation {incarnation}"
             )
         if owed and (owed := owed - self._seen.told(src).keys()):
-            raise AssertionError(
-                f"the node refuted a claim from {src}, but did not tell {src} the state of {min(owed)}"
-            )
+            departs(f"the node refuted a claim from {src}, but did not tell {src} the state of {min(owed)}")
 
     # --- changes ------------------------------------------------------------------------------------------
 
@@ -170,7 +169,7 @@ class View:
                 )
             if before == (incarnation, state) and member != self._core.id:
                 is_news = self._core.members.claim(member) != self._claims.get(member) and state == "alive"
-                require(
+                by_design(
                     is_news,
                     f"the node took what it knew of {member} for news, so that rumour would never end",
                 )
@@ -195,19 +194,19 @@ class View:
         member, state = claim.member, claim.state
         if member == self._core.id:
             if state != ("left" if self._core.membership.left else "alive"):
-                raise AssertionError(f"the node marked itself as {state}")
+                departs(f"the node marked itself as {state}")
         elif member in self._removed and state != "left" and (state != "alive" or self._unsure.get(member)):
-            raise AssertionError(f"the node marked {member} as {state} after removing it from the cluster")
+            departs(f"the node marked {member} as {state} after removing it from the cluster")
         elif type(event) is Receive:
             for heard in getattr(event.message, "claims", ()):
                 if heard.member == member and self._follows(claim, heard):
                     return
-            raise AssertionError(f"the node marked {member} as {state} on a message that did not say so")
+            departs(f"the node marked {member} as {state} on a message that did not say so")
         elif type(event) is Timer and state == "left":
-            require(
+            by_design(
                 self._is_long_dead(member), f"the node removed {member} before it was dead for `reap_after_s`"
             )
-            require(
+            by_design(
                 not self._core.members.claim(member).left_ms,
                 f"the node let {member} expire, although it may only have been cut off",
             )
@@ -215,9 +214,11 @@ class View:
     def _check_verdict(self, member: str, least: int) -> None:
         """Check a claim that the node has made by itself. A removal must also override a refutation on its way."""
         claim, before = self._core.members.claim(member), self._claims.get(member)
-        require(claim.by == self._core.id, f"the node's own claim about {member} bore another node's name")
-        require(claim.incarnation >= least, f"the removal of {member} did not raise its incarnation")
-        require(before is None or claim.tags == before.tags, f"the node's claim dropped the tags of {member}")
+        by_design(claim.by == self._core.id, f"the node's own claim about {member} bore another node's name")
+        by_design(claim.incarnation >= least, f"the removal of {member} did not raise its incarnation")
+        by_design(
+            before is None or claim.tags == before.tags, f"the node's claim dropped the tags of {member}"
+        )
 
     def _follows(self, claim: Claim, heard: Claim) -> bool:
         """Return whether ``claim`` adopts ``heard``, or repeats a removal that ``heard`` may predate."""
@@ -242,12 +243,12 @@ class View:
         """Check that the node may forget a member."""
         logged = self._seen.logged.claims
         is_due = member in logged and self._is_long_gone(logged[member])
-        require(is_due, f"the node forgot {member} before it had left for `forget_after_s`")
+        by_design(is_due, f"the node forgot {member} before it had left for `forget_after_s`")
         self.has_changed = True
         if self._core.members.is_listed(member):
             self._expired.add(member)
             return
-        require(member not in self._founders, f"the node forgot that the founder {member} had left")
+        by_design(member not in self._founders, f"the node forgot that the founder {member} had left")
         for table in (logged, self.held, self._claims, self._unsure):
             table.pop(member, None)
         self._removed.discard(member)
@@ -271,35 +272,35 @@ class View:
         core = self._core
         claim = self._claims[member] = core.members.claim(member)
         if (claim.incarnation, claim.state) != self.held[member]:
-            raise AssertionError(f"the node's view of {member} differed from its trace")
+            departs(f"the node's view of {member} differed from its trace")
         if member == core.id:
             return
         incarnation, state = self._initial(member)
         logged = self._seen.logged.claims.get(member) or Claim(member, state, incarnation, core.id)
         if logged != claim and "left" in (logged.state, claim.state):
-            raise AssertionError(f"the node's view and its log disagreed on whether {member} had left")
+            departs(f"the node's view and its log disagreed on whether {member} had left")
         if core.config.discover:
             address = dict(claim.tags).get(ADDRESS)
-            require(
+            by_design(
                 address in (None, dict(logged.tags).get(ADDRESS)),
                 f"the node did not log the address of {member}",
             )
             is_known = core.members.is_listed(member) and address in (None, core.address(member))
-            require(is_known, f"the node did not add {member} to its address book")
+            by_design(is_known, f"the node did not add {member} to its address book")
 
     def check_recovered(self, start: Start) -> None:
         core, logged = self._core, self._seen.logged
         for member, claim in logged.claims.items():
             held = core.members.claim(member)
             if (held.incarnation, held.tags) != (claim.incarnation, claim.tags):
-                raise AssertionError(f"the node did not restore its view of {member} from its log")
+                departs(f"the node did not restore its view of {member} from its log")
         own = core.members.claim(core.id)
         if start.recovered and not self._was_syncing:
-            require(
+            by_design(
                 own.state == "alive", "the node had joined before its restart, but did not hold itself alive"
             )
         if core.config.discover and (address := start.addresses.get(core.id)):
-            require((ADDRESS, address) in own.tags, "the node did not announce its address")
+            by_design((ADDRESS, address) in own.tags, "the node did not announce its address")
 
     def _check_queries(self) -> None:
         """Recompute the answers on which the node's other parts, and the other rules, rely."""
@@ -308,13 +309,15 @@ class View:
             held = self.held.get(name) or self._initial(name)
             answers = members.of(name), members.has_left(name), members.is_founder(name)
             if answers != (held, held[1] == "left", name in self._founders):
-                raise AssertionError(f"the node's view of {name} differed from its trace")
-        require(
+                departs(f"the node's view of {name} differed from its trace")
+        by_design(
             {*members.others()} == {*self._seen.living(members.names)},
             "the node's list of live members differed from its view",
         )
         missing = {name for name, (_, state) in self.held.items() if state in ("suspect", "dead")}
-        require({*members.missing()} == missing, "the node's list of missing members differed from its view")
+        by_design(
+            {*members.missing()} == missing, "the node's list of missing members differed from its view"
+        )
 
     def check_whole(self) -> None:
         """Check what the node derives from its view."""
@@ -333,16 +336,18 @@ class View:
         present = {name for name in members.names if members.of(name)[1] != "left"}
         if all(map(members.is_listed, core.config.members)):
             is_counted = members.size == len(present) and members.alone == (present <= {core.id})
-            require(is_counted, "the node miscounted the members in its view")
+            by_design(is_counted, "the node miscounted the members in its view")
         if core.config.overlay != "mesh":
             near = {core.id, *members.near}
             bridged = [name for name in near if name == core.id or members.of(name)[1] in GONE]
             reached = {core.id}.union(
                 *(neighbours(core.config.overlay, members.names, name) for name in bridged)
             )
-            require(near == reached, "the node's neighbours were not its own and those of gone neighbours")
+            by_design(near == reached, "the node's neighbours were not its own and those of gone neighbours")
         else:
-            require({*members.near} >= present - {core.id}, "a member of a mesh was not the node's neighbour")
+            by_design(
+                {*members.near} >= present - {core.id}, "a member of a mesh was not the node's neighbour"
+            )
 
 
 def check_overlay(overlay: str, size: int) -> None:

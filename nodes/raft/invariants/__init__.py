@@ -4,6 +4,7 @@ The trace checkers see harm, such as two leaders. These invariants see the step 
 that is counted although nobody gave it. They compare what a core believes with a separate record of the events that
 it got and the effects that it returned. Each looks only at what the step touched, and at the node's own clock.
 
+A requirement raises ``ViolationError``, and a choice of this design calls ``departs`` (nodes/design_choices.py).
 Section numbers refer to the thesis.
 
 | invariant | what must hold |

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nodes.raft.core import Raft
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.log import Log
 
 SCANNED_MAX = 100
@@ -21,7 +21,7 @@ def elected(core: Raft) -> None:
     }
     for what, value in left.items():
         if value:
-            raise ViolationError("NothingLeft", f"{core.id} began term {core.term} with {what}")
+            departs("NothingLeft", f"{core.id} began term {core.term} with {what}")
 
 
 def pending_writes(core: Raft) -> None:
@@ -33,9 +33,7 @@ def pending_writes(core: Raft) -> None:
     if change and (core.members.under_way or core.commit < core.configurations.latest[0]):
         owners.add((change.client, change.msg_id))
     for client, msg_id in sorted(core.pending.keys() - owners):
-        raise ViolationError(
-            "NothingLeft", f"{core.id} let request {client}:{msg_id} wait without an uncommitted entry"
-        )
+        departs("NothingLeft", f"{core.id} let request {client}:{msg_id} wait without an uncommitted entry")
 
 
 def log_sizes(core: Raft) -> None:
@@ -46,7 +44,7 @@ def log_sizes(core: Raft) -> None:
     new.extend(log.slice(start + 1))
     has, expected = ((one.last_index, one.bytes_between(start, one.last_index)) for one in (log, new))
     if has != expected:
-        raise ViolationError(
+        departs(
             "NothingLeft",
             f"{core.id} counted (last index, bytes) = {has} after entry {start}; its entries gave {expected}",
         )

@@ -10,7 +10,7 @@ from nodes.raft.config import LARGE_BYTES
 from nodes.raft.core import PATIENCE, Raft
 from nodes.raft.invariants import elections, large_messages, snapshots
 from nodes.raft.invariants.observed import Node, Peer, remember, sent, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Appended, InstallSnapshot, SnapshotArrived
 
 
@@ -39,13 +39,11 @@ def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:
         _moves_on(core, send, peer, len(events) == 1)
         node.needs_deliveries = True
     if m.piece.number > 1 and peer.joins and size > 2 * core.config.snapshot_piece_bytes:
-        raise ViolationError(
-            "FlowLimited", f"{core.id} sent {send.to} a chunk of {size} bytes without cutting it"
-        )
+        departs("FlowLimited", f"{core.id} sent {send.to} a chunk of {size} bytes without cutting it")
     is_repeated = m == peer.chunk and m.piece.number > 1 and len(events) == 1
     peer.useless_chunks = peer.useless_chunks + peer.needs_other_chunk if is_repeated else 0
     if peer.useless_chunks > 1:  # the first report may have been a late one
-        raise ViolationError(
+        departs(
             "RepairAdvances",
             f"{core.id} kept sending {send.to} chunk {m.piece.number}, although it had asked for another",
         )
@@ -57,7 +55,7 @@ def _moves_on(core: Raft, send: Send, peer: Peer, alone: bool) -> None:
     """Check that a leader starts over only for a reason. Otherwise a long transfer would never end."""
     is_early = timeouts_since(core, peer.chunk_ns) < PATIENCE / 2
     if alone and send.message.piece.number == 1 and peer.wants_rest and is_early:
-        raise ViolationError(
+        departs(
             "RepairAdvances", f"{core.id} began another snapshot while {send.to} was receiving the last one"
         )
     peer.chunk_ns, peer.has_transfer = core.now_ns, True
@@ -72,7 +70,7 @@ def ticked(node: Node, name: str, peer: Peer) -> None:
         peer.has_transfer = False
         return
     if transfer.index < core.log.start:
-        raise ViolationError(
+        departs(
             "RepairAdvances",
             f"{core.id} dropped entries that followed the snapshot that it was sending {name}",
         )
@@ -80,9 +78,7 @@ def ticked(node: Node, name: str, peer: Peer) -> None:
     if snapshots.is_far_behind(core, transfer.index):
         since_ns = min(since_ns, max(peer.chunk_ns, peer.acknowledged_ns))
     if timeouts_since(core, max(since_ns, node.busy_ns)) > PATIENCE + 1:
-        raise ViolationError(
-            "LogBounded", f"{core.id} kept a snapshot and its log for {name}, which took none of it"
-        )
+        departs("LogBounded", f"{core.id} kept a snapshot and its log for {name}, which took none of it")
 
 
 def got_snapshot_arrived(
@@ -105,17 +101,13 @@ def got_snapshot_arrived(
         and following != chunk
         and following.piece.number > (m.number if is_current else 0) + 1
     ):
-        raise ViolationError(
-            "RepairAdvances", f"{core.id} sent {src} chunk {following.piece.number} in response to {m}"
-        )
+        departs("RepairAdvances", f"{core.id} sent {src} chunk {following.piece.number} in response to {m}")
     if m.term != reign.term or src not in node.members:
         return
     peer.joins |= m.joins
     is_due = is_current and peer.wants_rest and timeouts_since(core, peer.chunk_ns) < PATIENCE / 2
     if is_due and chunk and m.number == chunk.piece.number and not chunk.last and following is None:
-        raise ViolationError(
-            "RepairAdvances", f"{src} acknowledged chunk {m.number}, but {core.id} sent no other"
-        )
+        departs("RepairAdvances", f"{src} acknowledged chunk {m.number}, but {core.id} sent no other")
     if not m.index:
         peer.damaged_ns = core.now_ns
     elif chunk is not None and m.index >= chunk.piece.index:
@@ -144,9 +136,7 @@ def got_chunk(node: Node, src: str, m: InstallSnapshot, effects: Sequence[Any], 
         if answer.number == piece.number:
             _took(node, m)
     if not is_useful:
-        raise ViolationError(
-            "RepairAdvances", f"{core.id} neither used {what} nor said what it needed instead"
-        )
+        departs("RepairAdvances", f"{core.id} neither used {what} nor said what it needed instead")
 
 
 def _took(node: Node, m: InstallSnapshot) -> None:
@@ -165,14 +155,12 @@ def sent_snapshot_arrived(node: Node, send: Send, _: Sequence[Any]) -> None:
             f"{node.core.id} went back from chunk {node.chunk[2]} to chunk {m.number} while receiving the "
             f"snapshot at index {m.index}"
         )
-        raise ViolationError("RepairAdvances", why)
+        departs("RepairAdvances", why)
     if m.number > node.chunks.get((m.term, m.index), 0):
         raise ViolationError(
             "SameState",
             f"{node.core.id} acknowledged {m.number} chunks, but got fewer from the leader of term {m.term}",
         )
     if node.disk.chunk_tokens[0] > (send.after or node.disk.stored):
-        raise ViolationError(
-            "FlowLimited", f"{node.core.id} asked for more chunks while several waited for its disk"
-        )
+        departs("FlowLimited", f"{node.core.id} asked for more chunks while several waited for its disk")
     node.chunk = m.term, m.index, m.number

@@ -12,7 +12,7 @@ from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import large_messages, leases, membership, refusals, versions
 from nodes.raft.invariants.observed import Node, Reign, is_alone, is_read, remember, sent
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Entries, Forward, Forwarded
 from nodes.raft.service import MEMBERS, TRANSFER, size_of
 
@@ -35,7 +35,7 @@ def appended(node: Node, reign: Reign, record: Entries, alone: bool) -> None:
                 f"{core.id} moved the log's timestamp from {time} ms to {entry.time} ms, although the "
                 f"elapsed time was {passed} ms"
             )
-            raise ViolationError("TimeFlows", why)
+            departs("TimeFlows", why)
         if entry.time and not core.version:
             versions.cluster_uses(node, "a timestamp")
         reign.stamp = entry.time, core.now_ns
@@ -46,14 +46,12 @@ def appended(node: Node, reign: Reign, record: Entries, alone: bool) -> None:
 def _may_accept(core: Raft, reign: Reign, index: int) -> None:
     """Check that a leader had no reason to reject the write that it has appended at ``index``."""
     if reign.successor and core.successor:
-        raise ViolationError(
-            "HandOverEnds", f"{core.id} accepted a write during its transfer to {core.successor}"
-        )
+        departs("HandOverEnds", f"{core.id} accepted a write during its transfer to {core.successor}")
     if (
         index > core.commit + 1
         and (size := core.log.bytes_between(core.commit, index - 1)) > core.config.waiting_bytes_max
     ):
-        raise ViolationError("FlowLimited", f"{core.id} accepted a write while {size} bytes were uncommitted")
+        departs("FlowLimited", f"{core.id} accepted a write while {size} bytes were uncommitted")
 
 
 def requested(node: Node, request: Request, effects: Sequence[Any], alone: bool) -> None:
@@ -76,9 +74,7 @@ def requested(node: Node, request: Request, effects: Sequence[Any], alone: bool)
     if key in node.relayed:
         node.relayed[key].arrived_ns = node.core.now_ns
     if not is_handled(key, effects):
-        raise ViolationError(
-            "WorkFinished", f"{node.core.id} neither forwarded nor rejected request {key[0]}:{key[1]}"
-        )
+        departs("WorkFinished", f"{node.core.id} neither forwarded nor rejected request {key[0]}:{key[1]}")
 
 
 def is_handled(key: tuple[str, int], effects: Sequence[Any]) -> bool:
@@ -109,7 +105,7 @@ def got_forward(node: Node, src: str, m: Forward, effects: Sequence[Any], alone:
         ):
             refusals.declined(node, m, answer.reply)
     elif alone and core.leader and sent(effects, core.leader, Forward):
-        raise ViolationError(
+        departs(
             "CopiesExpire", f"{core.id} forwarded request {m.client}:{m.client_msg_id} of {src} as a new one"
         )
 
@@ -209,7 +205,7 @@ def served(core: Raft, reign: Reign) -> None:
                 f"{core.id} did not send the response to {client}:{msg_id} through every node that "
                 "received the request"
             )
-            raise ViolationError("RoutesAnswered", why)
+            departs("RoutesAnswered", why)
 
 
 def _read(node: Node, reign: Reign, key: tuple[str, int], last_round: int, commit: int) -> None:

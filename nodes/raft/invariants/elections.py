@@ -9,8 +9,8 @@ from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Timer, Trace
 from nodes.raft.config import MS
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import bookkeeping, leases, membership, persistence, replication, versions
-from nodes.raft.invariants.observed import Cluster, Node, Reign, is_alone, sent, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.observed import TERM, Cluster, Node, Reign, is_alone, sent, timeouts_since
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import (
     Append,
     Heartbeat,
@@ -58,7 +58,7 @@ def heard(node: Node, leader: str, term: int, alone: bool) -> bool:
         return False
     node.removed_at = 0
     if core.leader != leader or core.role is not FOLLOWER or core.pre_votes:
-        raise ViolationError(
+        departs(
             "LeaderFollowed",
             f"{core.id} heard from {leader}, the leader of term {term}, but did not become its follower",
         )
@@ -69,9 +69,7 @@ def _rejected(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool)
     """Check that a leader of an earlier term is told the present one, and changes nothing."""
     core, what = node.core, f"a stale {type(m).__name__} message (term {m.term}) from {src}"
     if not any(type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects):
-        raise ViolationError(
-            "StaleRejected", f"{core.id} did not report its own higher term in response to {what}"
-        )
+        departs("StaleRejected", f"{core.id} did not report its own higher term in response to {what}")
     acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
     if alone and acts and not (node.role is LEADER and membership.may_change_members(core, effects)):
         raise ViolationError("StaleRejected", f"{core.id} was in term {node.term}, but acted on {what}")
@@ -79,11 +77,9 @@ def _rejected(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool)
 
 def voted(node: Node) -> None:
     core = node.core
-    if core.term < node.term or (core.term == node.term and node.vote not in (None, core.vote)):
-        why = (
-            f"{core.id} lowered its term or changed its vote: it went from term {node.term} (voted for "
-            f"{node.vote}) to term {core.term} (voted for {core.vote})"
-        )
+    node.cluster.check(TERM, core)
+    if core.term == node.term and node.vote not in (None, core.vote):
+        why = f"{core.id} changed its vote in term {core.term} from {node.vote} to {core.vote}"
         raise ViolationError("VoteKept", why)
     leader = node.cluster.leaders.get(core.term)
     if core.leader is not None and (
@@ -114,16 +110,14 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
             f"{core.id} granted {what}, although its own log, term or earlier vote required it to refuse",
         )
     if free and worthy and not granted:
-        raise ViolationError(
+        departs(
             "VoteDeserved",
             f"{core.id} did not grant {what}, although the candidate was eligible and the vote would not have "
             "disrupted an active leader",
         )
     if not free and (granted or core.term != node.term):
         if node.role is LEADER and node.version:
-            raise ViolationError(
-                "LeaseRespected", f"{core.id} was the leader, but yielded to the candidate {src}"
-            )
+            departs("LeaseRespected", f"{core.id} was the leader, but yielded to the candidate {src}")
         leases.unbound(node, f"yielded to the candidate {src}")
     if src not in core.members:
         membership.tells_removed(core, src, effects)
@@ -132,19 +126,17 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
     if free and m.term <= node.term and (answer is None or answer.term != core.term):
-        raise ViolationError(
-            "StaleRejected", f"{core.id} did not grant {what}, and did not report its own term"
-        )
+        departs("StaleRejected", f"{core.id} did not grant {what}, and did not report its own term")
     if free and kind is Vote and m.term > core.term:
-        raise ViolationError(
+        departs(
             "TermAdopted",
             f"{core.id} did not grant {what}, but stayed in term {core.term} instead of adopting the higher term",
         )
     resets = any(type(e) is SetTimer and e.name == "election" for e in effects)
     if resets and not (granted and kind is Vote) and node.role is not LEADER and not core.lacks_state:
-        raise ViolationError("TimerRuns", f"{core.id} reset its election timer when asked to grant {what}")
+        departs("TimerRuns", f"{core.id} reset its election timer when asked to grant {what}")
     if granted and kind is Vote and (core.term, core.vote) != (node.term, node.vote) and not resets:
-        raise ViolationError("TimerRuns", f"{core.id} granted {what}, but did not reset its election timer")
+        departs("TimerRuns", f"{core.id} granted {what}, but did not reset its election timer")
     if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
         raise ViolationError("VoteKept", f"{core.id} changed its term or vote when asked to grant {what}")
 
@@ -156,11 +148,11 @@ def _shares_log(
     core, log = node.core, node.core.log
     blocks = m.last_index >= log.start and (m.last_term, m.last_index) < (log.last_term, log.last_index)
     if not blocks and sent(effects, src, RequestPreVote) is not None:
-        raise ViolationError("VoteDeserved", f"{core.id} had no state and no log to share, but campaigned")
+        departs("VoteDeserved", f"{core.id} had no state and no log to share, but campaigned")
     is_idle = free and core.role is FOLLOWER and core.pre_votes is None
     is_voter = src in core.members.voters or src in membership.leaving(core)
     if type(m) is RequestPreVote and blocks and is_idle and is_voter and _must_stand(core):
-        raise ViolationError(
+        departs(
             "ElectionAdvances",
             f"{core.id} had no state and a longer log than the candidate {src}, but did not campaign to share it",
         )
@@ -175,7 +167,7 @@ def got_vote(node: Node, src: str, m: Vote | PreVote, _: Sequence[Any], alone: b
             core = node.core
             is_news = m.removed > core.log.last_index and m.term >= node.term and node.leader is None
             if alone and is_news and not core.removed:
-                raise ViolationError("RemovalIsTrue", f"{core.id} ignored {src}'s notice of its removal")
+                departs("RemovalIsTrue", f"{core.id} ignored {src}'s notice of its removal")
     if alone and m.granted and node.supporters and node.supporters[:2] == (type(m), term):
         node.supporters[2].add(src)
 
@@ -213,7 +205,7 @@ def sent_request(node: Node, send: Send, events: Sequence[Any]) -> None:
     if kind is PreVote:
         versions.cluster_uses(node, "a pre-vote")
     if type(events[0]) is Timer and (core.removed or core.lacks_state):
-        raise ViolationError("VoteDeserved", f"{core.id} campaigned, although it was removed or had no state")
+        departs("VoteDeserved", f"{core.id} campaigned, although it was removed or had no state")
     if (m.term, m.last_index, m.last_term) != (term, log.last_index, log.last_term) and not is_alone(
         core, core.members
     ):
@@ -253,26 +245,22 @@ def waits(node: Node, effects: Sequence[Any], *, timed_out: bool) -> None:
         _counted_votes(node.cluster, core)
         _uses_majority(node)
     if core.removed and not 0 < node.removed_at >= core.configurations.latest[0]:
-        raise ViolationError(
+        departs(
             "RemovalIsTrue",
             f"{core.id} considered itself removed, without a notice later than its configuration and leader",
         )
     if "election" not in node.timers and not core.lacks_state and _must_stand(core):
-        raise ViolationError("TimerRuns", f"{core.id} was eligible for election, but had no election timer")
+        departs("TimerRuns", f"{core.id} was eligible for election, but had no election timer")
     if not timed_out:
         return
     leases.bound(node)
     if timeouts_since(core, node.heard_ns) < 1:
         return
     if core.leader is not None:
-        raise ViolationError(
-            "ElectionAdvances", f"{core.id} timed out, but went on following the silent {core.leader}"
-        )
+        departs("ElectionAdvances", f"{core.id} timed out, but went on following the silent {core.leader}")
     unasked = core.members.voters.keys() - {core.id, *[e.to for e in effects if type(e) is Send]}
     if unasked and not core.lacks_state and _must_stand(core):
-        raise ViolationError(
-            "ElectionAdvances", f"{core.id} timed out, but did not ask {min(unasked)} for support"
-        )
+        departs("ElectionAdvances", f"{core.id} timed out, but did not ask {min(unasked)} for support")
 
 
 def _uses_majority(node: Node) -> None:
@@ -285,7 +273,7 @@ def _uses_majority(node: Node) -> None:
     else:
         is_waiting = core.pre_votes is not None and core.term + 1 == term
     if is_waiting and 2 * len(given.intersection(core.members.voters)) > len(core.members.voters):
-        raise ViolationError(
+        departs(
             "ElectionAdvances",
             f"{core.id} had the {kind.__name__} of {sorted(given)} for term {term}, but kept waiting",
         )
@@ -312,7 +300,9 @@ def _has_majority(cluster: Cluster, core: Raft, kind: type, term: int) -> None:
             f"{core.id} acted as if it had won the {kind.__name__} for term {term}, but only {given} of "
             f"{sorted(voters)} granted it"
         )
-        raise ViolationError("VotesGiven", why)
+        if kind is Vote:
+            raise ViolationError("VotesGiven", why)
+        departs("VotesGiven", why)
 
 
 def elected(node: Node, events: Sequence[Any]) -> Reign:
@@ -333,9 +323,7 @@ def elected(node: Node, events: Sequence[Any]) -> Reign:
         leases.confirmed(node, reign)
         bookkeeping.elected(core)
         if core.lacks_state and membership.leaving(core) - {*core.peers}:
-            raise ViolationError(
-                "RepairAdvances", f"{core.id} had no state, and kept its log from a leaving voter"
-            )
+            departs("RepairAdvances", f"{core.id} had no state, and kept its log from a leaving voter")
     return reign
 
 

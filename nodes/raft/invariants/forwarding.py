@@ -10,7 +10,7 @@ from nodes.kv import KeyValue
 from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.invariants import clients, large_messages
 from nodes.raft.invariants.observed import Node, Reign, Relayed, held_ms, is_read
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Forwarded
 from nodes.raft.service import TRANSFER, size_of
 
@@ -23,7 +23,7 @@ def sent_forward(node: Node, send: Send, events: Sequence[Any]) -> None:
             f"{core.id} forwarded request {m.client}:{m.client_msg_id} with a missing or incorrect arrival "
             "time (measured by the leader's clock)"
         )
-        raise ViolationError("CopiesExpire", why)
+        departs("CopiesExpire", why)
     if clients.has_effect(core, m.body):
         node.started.add(key)
     request, size = node.relayed.get(key), size_of(m.body)
@@ -32,7 +32,7 @@ def sent_forward(node: Node, send: Send, events: Sequence[Any]) -> None:
     else:
         is_unasked = len(events) == 1 and type(events[0]) is not Request
         if is_unasked and core.now_ns - request.sent_ns < core.config.transfer_ms(size) * MS // 2:
-            raise ViolationError(
+            departs(
                 "FlowLimited",
                 f"{core.id} repeated the large request {key[0]}:{key[1]} before it could have arrived",
             )
@@ -50,7 +50,7 @@ def got_forwarded(node: Node, src: str, m: Forwarded, effects: Sequence[Any], al
         and m.reply.get("code") not in clients.UNSERVED
         and Reply(m.client, m.client_msg_id, m.reply) not in effects
     ):
-        raise ViolationError(
+        departs(
             "WorkFinished",
             f"{node.core.id} did not pass on the response to request {m.client}:{m.client_msg_id}",
         )
@@ -79,7 +79,7 @@ def replied(node: Node, ended: Reign | None, reply: Reply, event: Any) -> None:
         is_early = 2 * (core.now_ns - request.first_ns) < core.config.forward_ms * MS
         is_same_leader = (core.term, core.leader) == (node.term, node.leader)
         if is_early and is_same_leader and code is not None and event is not None:
-            raise ViolationError(
+            departs(
                 "RefusalHasReason", f"{core.id} gave up request {key[0]}:{key[1]} while it could repeat it"
             )
     else:
@@ -106,9 +106,7 @@ def follows_up(node: Node, effects: Sequence[Any]) -> None:
         must_repeat = core.now_ns < expires_ns and node.busy_ns < overdue_ns
         must_fail = expires_ns + held_ms(core, request.body) * MS < overdue_ns
         if (must_repeat or must_fail) and not clients.is_handled(key, effects):
-            raise ViolationError(
-                "WorkFinished", f"{core.id} neither repeated request {key[0]}:{key[1]} nor gave it up"
-            )
+            departs("WorkFinished", f"{core.id} neither repeated request {key[0]}:{key[1]} nor gave it up")
 
 
 def leader_changed(node: Node, alone: bool) -> None:
@@ -116,6 +114,4 @@ def leader_changed(node: Node, alone: bool) -> None:
     core = node.core
     if node.relayed and (core.leader is None or (alone and core.term != node.term)):
         client, msg_id = next(iter(node.relayed))
-        raise ViolationError(
-            "WorkFinished", f"{core.id} lost its leader without responding to request {client}:{msg_id}"
-        )
+        departs("WorkFinished", f"{core.id} lost its leader without responding to request {client}:{msg_id}")

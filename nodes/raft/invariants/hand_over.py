@@ -10,7 +10,7 @@ from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import leases, versions
 from nodes.raft.invariants.observed import Node, Reign, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import RequestVote, TakeOver
 
 
@@ -22,7 +22,7 @@ def chosen(core: Raft, reign: Reign, alone: bool) -> None:
     if not successor:
         is_early = 2 * (core.now_ns - reign.chosen_ns) < core.config.election_ms_min * MS
         if is_early and reign.is_healthy(core, earlier):
-            raise ViolationError("HandOverEnds", f"{core.id} gave up its transfer to {earlier} too early")
+            departs("HandOverEnds", f"{core.id} gave up its transfer to {earlier} too early")
         return
     reign.chosen_ns = core.now_ns
     versions.uses(core, "a leadership transfer")
@@ -33,7 +33,7 @@ def chosen(core: Raft, reign: Reign, alone: bool) -> None:
             f"{core.id} chose the successor {successor}, which was not another voter, had not responded "
             "recently or needed a snapshot"
         )
-        raise ViolationError("QuorumKept", why)
+        departs("QuorumKept", why)
 
 
 def retires(core: Raft, reign: Reign) -> None:
@@ -48,16 +48,14 @@ def passes_on(core: Raft, reign: Reign, peer: str) -> None:
     """Check that a leader that cannot go on has a successor, if this peer could be one."""
     is_able = core.version and peer in core.members.voters and reign.keeps_up(core, peer)
     if is_able and not core.successor and core.followers[peer].match == core.log.last_index:
-        raise ViolationError(
-            "HandOverEnds", f"{core.id} had to stop leading, but did not let {peer} take over"
-        )
+        departs("HandOverEnds", f"{core.id} had to stop leading, but did not let {peer} take over")
 
 
 def delays_shutdown(core: Raft, *, is_expected: bool) -> None:
     """Check that a graceful shutdown would wait for a transfer, and for nothing else."""
     if core.retired == is_expected:
         does = "not wait for its transfer" if is_expected else "wait, although no transfer is in progress"
-        raise ViolationError("HandOverEnds", f"a shutdown of {core.id} would {does}")
+        departs("HandOverEnds", f"a shutdown of {core.id} would {does}")
 
 
 def sent_take_over(node: Node, send: Send, events: Sequence[Any]) -> None:
@@ -67,9 +65,7 @@ def sent_take_over(node: Node, send: Send, events: Sequence[Any]) -> None:
     reign.handed_over, reign.told_ns = True, core.now_ns
     leases.confirmed(node, reign)
     if len(events) == 1 and reign.peers[send.to].acknowledged < node.last_index:
-        raise ViolationError(
-            "HandOverEnds", f"{core.id} told {send.to} to take over before it had the whole log"
-        )
+        departs("HandOverEnds", f"{core.id} told {send.to} to take over before it had the whole log")
 
 
 def got_take_over(node: Node, src: str, m: TakeOver, effects: Sequence[Any], alone: bool) -> None:
@@ -79,7 +75,7 @@ def got_take_over(node: Node, src: str, m: TakeOver, effects: Sequence[Any], alo
     requests = [e.message for e in effects if type(e) is Send and type(e.message) is RequestVote]
     if (core.term > m.term and all(request.asked for request in requests)) == core.lacks_state:
         does = "campaigned without a state" if core.lacks_state else "did not campaign as its successor"
-        raise ViolationError("HandOverEnds", f"{core.id} was told by {src} to take over, and {does}")
+        departs("HandOverEnds", f"{core.id} was told by {src} to take over, and {does}")
 
 
 def ticked(core: Raft, reign: Reign) -> None:
@@ -89,13 +85,13 @@ def ticked(core: Raft, reign: Reign) -> None:
         reign.peers[successor].acknowledged == last == core.commit and reign.peers[successor].chunk is None
     )
     if is_ready and reign.told_ns < reign.chosen_ns:
-        raise ViolationError(
+        departs(
             "HandOverEnds", f"{core.id} did not tell {successor} to take over, although it had the whole log"
         )
     can_go_on = core.id in core.members.voters and not core.lacks_state and reign.stored == last
     if not can_go_on:
         reign.asked_ns = core.now_ns  # it may try again and again
     elif timeouts_since(core, max(reign.chosen_ns, reign.asked_ns)) > 2:
-        raise ViolationError(
+        departs(
             "HandOverEnds", f"{core.id} did not give up its transfer to {successor} in two election timeouts"
         )

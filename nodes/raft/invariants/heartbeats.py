@@ -18,7 +18,7 @@ from nodes.raft.invariants import (
     versions,
 )
 from nodes.raft.invariants.observed import KEPT_MAX, Node, sent
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Heartbeat, HeartbeatReply, SnapshotArrived
 
 
@@ -35,7 +35,7 @@ def sent_heartbeat(node: Node, send: Send, _: Sequence[Any]) -> None:
                 reign.unbinding_round = m.round
             elif not reign.stamp[0] <= m.time <= reign.time_ms(node.core) + 1:
                 # Forwarded requests would expire early or late.
-                raise ViolationError(
+                departs(
                     "TimeFlows",
                     f"{node.core.id} reported the time {m.time} ms, which did not continue its log's",
                 )
@@ -55,15 +55,11 @@ def got_heartbeat(node: Node, src: str, m: Heartbeat, effects: Sequence[Any], al
     if m.pause_ms:
         large_messages.waits(core, m, effects)
     elif m.commit > core.commit == node.commit and not core.lacks_state and core.token <= node.disk.stored:
-        raise ViolationError(
-            "CommitAdvances", f"{core.id} was told to commit entry {m.commit}, but applied nothing"
-        )
+        departs("CommitAdvances", f"{core.id} was told to commit entry {m.commit}, but applied nothing")
     if m.version != core.version:
         versions.differs_from_leader(core, m, sent(effects, src, HeartbeatReply))
     if core.lacks_state and sent(effects, src, SnapshotArrived) is None:
-        raise ViolationError(
-            "RepairAdvances", f"{core.id} had no state, but did not ask {src} for a snapshot"
-        )
+        departs("RepairAdvances", f"{core.id} had no state, but did not ask {src} for a snapshot")
     if node.relayed:
         forwarding.follows_up(node, effects)
 

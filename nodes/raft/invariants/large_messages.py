@@ -9,7 +9,7 @@ from nodes.kernel import Send, SetTimer
 from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Peer, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import Heartbeat
 
 
@@ -29,7 +29,7 @@ def announces(node: Node, to: str, pause_ms: int) -> None:
 def sends(node: Node, send: Send, size: int) -> None:
     """Check that a message of more than ``LARGE_BYTES`` was announced, with at least half of its due time."""
     if node.announced.pop(send.to, 0) < size * node.core.config.election_ms_max // LARGE_BYTES:
-        raise ViolationError(
+        departs(
             "LargeAnnounced",
             f"{node.core.id} sent {send.to} a large {type(send.message).__name__} without announcing enough time",
         )
@@ -40,7 +40,7 @@ def copies(core: Raft, send: Send, peer: Peer, payload: object) -> None:
     peer.copies = peer.copies + 1 if payload == peer.payload else 1
     peer.payload = payload
     if peer.copies > 2:
-        raise ViolationError(
+        departs(
             "FlowLimited",
             f"{core.id} kept repeating a large {type(send.message).__name__} that might still reach {send.to}",
         )
@@ -50,7 +50,7 @@ def waits(core: Raft, m: Heartbeat, effects: Sequence[Any]) -> None:
     """Check that a follower gives the message that ``m`` announces its time."""
     timers = [e for e in effects if type(e) is SetTimer and e.name == "election"]
     if not timers or timers[-1].delay_ns_min < m.pause_ms * MS:
-        raise ViolationError(
+        departs(
             "LargeAnnounced",
             f"{core.id} did not postpone its election by the {m.pause_ms} ms that were announced",
         )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from nodes.design_choices import unchecked
 from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Reign, is_alone
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 
 
 def bound(node: Node) -> None:
@@ -25,7 +26,9 @@ def bound(node: Node) -> None:
 def unbound(node: Node, does: str) -> None:
     if node.core.now_ns < node.bound_ns:
         why = f"{node.core.id} {does} within one election timeout of responding to a heartbeat"
-        raise ViolationError("LeaseRespected", why)
+        if node.core.config.reads == "lease":
+            raise ViolationError("LeaseRespected", why)
+        departs("LeaseRespected", why)
 
 
 def confirmed(node: Node, reign: Reign) -> None:
@@ -57,9 +60,7 @@ def read_waits(core: Raft, reign: Reign) -> None:
     is_settled = not (core.successor or core.unsettled) and core.commit >= core.configurations.latest[0]
     lasts = 2 * (reign.lease_end_ns(core) - core.now_ns) > core.config.election_ms_min * MS
     if may_read and is_settled and lasts and not core.lacks_state and type(core) is Raft:
-        raise ViolationError(
-            "LeaseGranted", f"{core.id} let a read wait, although a majority had granted a lease"
-        )
+        departs("LeaseGranted", f"{core.id} let a read wait, although a majority had granted a lease")
 
 
 def _at(core: Raft, now_ns: int, guard: str) -> bool | None:
@@ -70,7 +71,8 @@ def _at(core: Raft, now_ns: int, guard: str) -> bool | None:
     present, core.now_ns = core.now_ns, now_ns
     try:
         return bool(getattr(core, guard)())
-    except (AttributeError, TypeError):
+    except (AttributeError, TypeError) as e:
+        unchecked(f"the rules about leases could not call `{guard}`: {e}")
         return None
     finally:
         core.now_ns = present

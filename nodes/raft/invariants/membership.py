@@ -12,7 +12,7 @@ from nodes.raft.configurations import Change, Configuration
 from nodes.raft.core import LEADER, Raft
 from nodes.raft.invariants import leases, versions
 from nodes.raft.invariants.observed import Cluster, Node, Reign, names, sent, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import PreVote
 
 
@@ -35,7 +35,7 @@ def reconfigured(node: Node, alone: bool) -> None:
                 f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive, kept up and "
                 "had usable snapshots"
             )
-            raise ViolationError("QuorumKept", why)
+            departs("QuorumKept", why)
         if alone and core.members.change is not None:
             if node.members.change is None:  # an earlier change proves that all members have upgraded
                 versions.uses(core, "a membership change")
@@ -81,7 +81,7 @@ def _stepped(core: Raft, reign: Reign, before: Configuration, change: Change) ->
         wrong = f"gave up on {change.joins} too early"
     else:
         return
-    raise ViolationError("ChangeInSteps", f"at {core.id}, {change.kind} {wrong}")
+    departs("ChangeInSteps", f"at {core.id}, {change.kind} {wrong}")
 
 
 def _lags(core: Raft, index: int, members: Configuration) -> bool:
@@ -96,7 +96,7 @@ def _keeps_addresses(core: Raft, before: Configuration) -> None:
     known = before.voters | before.learners
     for name, address in (core.members.voters | core.members.learners).items():
         if not address and known.get(name, core.configurations.book.get(name)):
-            raise ViolationError("Reachable", f"{core.id} left the address of {name} out of a configuration")
+            departs("Reachable", f"{core.id} left the address of {name} out of a configuration")
 
 
 def _logged_at(core: Raft, members: Configuration) -> int:
@@ -125,7 +125,7 @@ def _tells_outcome(core: Raft, reign: Reign, before: Configuration, change: Chan
         is_true = is_done == (change.reply is not None) and (is_possible or before.under_way is not None)
     if not is_true:
         why = f"at {core.id}, {change.kind} turned {names(before)} into {names(after)} and responded {change.reply}"
-        raise ViolationError("ChangeInSteps", why)
+        departs("ChangeInSteps", why)
 
 
 def reported_removal(node: Node, peer: str, index: int) -> None:
@@ -144,9 +144,7 @@ def tells_removed(core: Raft, candidate: str, effects: Sequence[Any]) -> None:
     is_applied = core.members.change is not None and core.configurations.latest[0] <= core.commit
     notice = sent(effects, candidate, PreVote)
     if is_applied and not core.lacks_state and not (notice and notice.removed):
-        raise ViolationError(
-            "RemovalIsTrue", f"{core.id} did not tell the candidate {candidate} that it was removed"
-        )
+        departs("RemovalIsTrue", f"{core.id} did not tell the candidate {candidate} that it was removed")
 
 
 def leaving(core: Raft) -> set[str]:
@@ -161,7 +159,7 @@ def latest_members(core: Raft) -> None:
     at = next((index for index in range(log.last_index, log.start, -1) if log[index].members), log.start)
     latest = (at > log.start and log[at].members) or core.configurations.at(log.start)[1]
     if max(core.configurations.latest[0], core.commit) != max(at, core.commit):
-        raise ViolationError(
+        departs(
             "LatestMembers",
             f"{core.id} dated its last configuration to index {core.configurations.latest[0]}, unlike its log",
         )
@@ -172,9 +170,7 @@ def latest_members(core: Raft) -> None:
         )
         raise ViolationError("LatestMembers", why)
     if set(core.peers) < {*members.voters, *members.learners} - {core.id}:
-        raise ViolationError(
-            "LatestMembers", f"{core.id} had only the peers {core.peers} in {names(members)}"
-        )
+        departs("LatestMembers", f"{core.id} had only the peers {core.peers} in {names(members)}")
     if core.quorum != len(members.voters) // 2 + 1:
         why = f"{core.id} treated {core.quorum} nodes as a majority of {sorted(members.voters)}"
         raise ViolationError("LatestMembers", why)
@@ -187,9 +183,7 @@ def reaches(cluster: Cluster, core: Raft, peer: str) -> None:
     if core.id in cluster.founders and peer in core.configurations.book and peer not in core.members:
         return  # the host has had its address since the start
     if peer in cluster.nodes and peer in cluster.nodes[peer].members:
-        raise ViolationError(
-            "Reachable", f"{core.id} tried to respond to {peer} without knowing that node's address"
-        )
+        departs("Reachable", f"{core.id} tried to respond to {peer} without knowing that node's address")
 
 
 def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:

@@ -15,7 +15,7 @@ from nodes.raft.config import LARGE_BYTES, LONG_AGO, MS
 from nodes.raft.core import PATIENCE, SHARING_TIMEOUTS, Raft
 from nodes.raft.invariants import bookkeeping, chunks, hand_over, leases, snapshots, versions
 from nodes.raft.invariants.observed import Node, Peer, Reign, held_ms, is_alone, majority_of, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import TakeOver
 
 TRIPS_MAX = 2
@@ -33,7 +33,7 @@ def ticked(node: Node, reign: Reign) -> None:
         hand_over.ticked(core, reign)
     if core.lacks_state:
         if timeouts_since(core, reign.since_ns) > SHARING_TIMEOUTS + 1:
-            raise ViolationError("LeaderYields", f"{core.id} had no state, but did not give up leading")
+            departs("LeaderYields", f"{core.id} had no state, but did not give up leading")
         return
     is_heard, recently_ns = True, core.now_ns - 2 * core.config.election_ms_max * MS
     for name in core.peers:
@@ -68,7 +68,7 @@ def _works(core: Raft, reign: Reign) -> None:
 def _keeps_time(core: Raft, reign: Reign, due_ms: int) -> None:
     """Check that the log's time reaches a deadline of the state machine, even if no client writes."""
     if reign.stamp[0] < due_ms < reign.time_ms(core) - core.config.election_ms_max:
-        raise ViolationError("TimeFlows", f"{core.id} appended no entry after the deadline at {due_ms} ms")
+        departs("TimeFlows", f"{core.id} appended no entry after the deadline at {due_ms} ms")
 
 
 def _serves(core: Raft, reign: Reign, name: str, peer: Peer) -> None:
@@ -86,7 +86,7 @@ def _serves(core: Raft, reign: Reign, name: str, peer: Peer) -> None:
         peer.neglected > NEGLECTED_MAX
         and peer.active_ns - peer.needy_ns > 2 * core.config.election_ms_max * MS
     ):
-        raise ViolationError(
+        departs(
             "RepairAdvances",
             f"{name} lagged and responded to heartbeats, but {core.id} sent it nothing for two election timeouts",
         )
@@ -103,7 +103,7 @@ def _hears_majority(node: Node, reign: Reign, recently_ns: int) -> None:
     if core.id in core.members.voters:
         heard.append(core.now_ns)
     if max(reign.reconfigured_ns, majority_of(heard)) < recently_ns:
-        raise ViolationError(
+        departs(
             "LeaderYields",
             f"{core.id} stayed the leader, although no majority had responded for two election timeouts",
         )
@@ -112,9 +112,7 @@ def _hears_majority(node: Node, reign: Reign, recently_ns: int) -> None:
 def _commits(core: Raft, reign: Reign) -> None:
     index = majority_of([reign.copy_of(core, name) for name in core.members.voters])
     if index > core.commit and index >= core.term_start and index >= core.configurations.latest[0]:
-        raise ViolationError(
-            "CommitAdvances", f"{core.id} did not commit entry {index}, which a majority had stored"
-        )
+        departs("CommitAdvances", f"{core.id} did not commit entry {index}, which a majority had stored")
 
 
 def _finishes(core: Raft, reign: Reign) -> None:
@@ -129,9 +127,7 @@ def _finishes(core: Raft, reign: Reign) -> None:
     for work, trips in reign.owed.items():
         if trips > TRIPS_MAX:
             what = f"respond to request {work[0]}:{work[1]}" if work else "finish a membership change"
-            raise ViolationError(
-                "WorkFinished", f"{core.id} did not {what}, although a majority kept up with it"
-            )
+            departs("WorkFinished", f"{core.id} did not {what}, although a majority kept up with it")
 
 
 def _due(core: Raft, reign: Reign) -> list[tuple[str, int] | None]:
@@ -170,9 +166,7 @@ def stepped_down(node: Node, reign: Reign, effects: Sequence[Any], *, at_tick: b
     replied = {(e.client, e.msg_id) for e in effects if type(e) is Reply}
     for (client, msg_id), origins in reign.routes.items():
         if None in origins and (client, msg_id) not in replied:
-            raise ViolationError(
-                "WorkFinished", f"{core.id} stepped down without responding to request {client}:{msg_id}"
-            )
+            departs("WorkFinished", f"{core.id} stepped down without responding to request {client}:{msg_id}")
     snapshots.closed(core)
     hand_over.delays_shutdown(core, is_expected=False)
     has_shared = core.lacks_state and 2 * timeouts_since(core, reign.since_ns) > SHARING_TIMEOUTS
@@ -183,14 +177,12 @@ def stepped_down(node: Node, reign: Reign, effects: Sequence[Any], *, at_tick: b
             type(e) is Send and type(e.message) is TakeOver for e in effects
         )
         if core.commit < core.configurations.latest[0] or not has_successor:
-            raise ViolationError(
+            departs(
                 "LeaderYields",
                 f"{core.id} stepped down before its removal was committed and a successor told",
             )
     if core.id in core.members and _has_majority(core, reign):
-        raise ViolationError(
-            "LeaderYields", f"{core.id} stepped down, although no response of a majority was overdue"
-        )
+        departs("LeaderYields", f"{core.id} stepped down, although no response of a majority was overdue")
 
 
 def _has_majority(core: Raft, reign: Reign) -> bool:

@@ -5,20 +5,35 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from typing import Any, TypeVar
+from zlib import crc32
 
 import msgspec
 
+from nodes.declarations import Declaration, agreed, never_decreases
+from nodes.invariants.declared import WATCHES, Step
+from nodes.invariants.tables import Tables
 from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
+from nodes.raft.core import TABLE_LIMITS as CORE_LIMITS
 from nodes.raft.core import Raft
+from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.log import TABLE_LIMITS as LOG_LIMITS
 from nodes.raft.messages import HeartbeatReply, InstallSnapshot
+from nodes.raft.reads import TABLE_LIMITS as READS_LIMITS
 from nodes.raft.service import MEMBERS
 
 M = TypeVar("M")
 
 KEPT_MAX = 2_000
-"""how many states and unanswered requests are remembered"""
+"""how many records and unanswered requests are remembered"""
+
+TERM = never_decreases("the term", lambda core: core.term)
+SUMMARY = agreed("(digest, time, term)", lambda core: {core.commit: summary(core)})
+DATA = agreed("the checksum of data and sessions", lambda core: {core.commit: _checksum(core)})
+CONFIGURATION = agreed("(voters, learners)", lambda core: {core.commit: _committed_members(core)})
+RULES = {TERM: "VoteKept", SUMMARY: "SameState", DATA: "SameState", CONFIGURATION: "LatestMembers"}
+"""Each declaration is checked only at the steps that can change its value."""
 
 
 class Peer(msgspec.Struct, gc=False):
@@ -205,6 +220,7 @@ class Node:
         self.term, self.vote, self.role = core.term, core.vote, core.role
         self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
         self.machine, self.log, self.leader = core.machine, core.log, core.leader
+        self.figures = core.machine.figures
         self.disk = Disk(core)
         self.timers: set[str] = set()
         self.heard_ns = core.now_ns
@@ -264,10 +280,18 @@ class Cluster:
         self.executed: dict[str, tuple[int, int]] = {}
         """client -> its last msg_id that was executed, and the log's time then; least recent first"""
         self._counts: dict[object, int] = {}
-        self.summaries: dict[int, object] = {}
-        self.states: dict[int, object] = {}
-        self.configurations: dict[int, object] = {}
-        """commit index -> a summary of the state, a checksum of all of it, and the members"""
+        self.event: Any = None
+        """that of the present step"""
+        self.tables = Tables({"": CORE_LIMITS, "log": LOG_LIMITS, "rounds": READS_LIMITS})
+        self._watches = {one.name: WATCHES[one.kind](one) for one in RULES}
+
+    def check(self, declaration: Declaration, core: Raft) -> None:
+        """Check one of ``RULES``."""
+        try:
+            self._watches[declaration.name](core, Step(core.id, self.event, core.now_ns))
+        except AssertionError as e:
+            __tracebackhide__ = True
+            raise ViolationError(RULES[declaration], str(e)) from None
 
     def count(self, circumstances: object) -> int:
         """Note that the run is in these circumstances, and return how often it has been."""
@@ -318,6 +342,22 @@ def held_ms(core: Raft, body: dict[str, Any]) -> int:
 
 def names(members: Configuration) -> tuple[list[str], list[str]]:
     return sorted(members.voters), sorted(members.learners)
+
+
+def summary(core: Raft) -> object:
+    return core.machine.figures, core.sessions.now, core.log[core.commit].term
+
+
+def _checksum(core: Raft) -> int:
+    machine, sessions = core.machine, core.sessions
+    oldest = sessions.now - core.config.session_ms
+    live = [item for item in sessions.items() if item[1][2] >= oldest]
+    return crc32(msgspec.msgpack.encode((machine.figures, machine.tables, sessions.now, live)))
+
+
+def _committed_members(core: Raft) -> object:
+    members = core.configurations.at(core.commit)[1]
+    return names(members) if members.voters else None
 
 
 def remember(known: dict[Any, Any], key: object, value: Any) -> Any:

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from nodes.kernel import Now, Receive, Send, Trace
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, sent
-from nodes.raft.invariants.violation import ViolationError, supposing
+from nodes.raft.invariants.violation import ViolationError, departs, supposing
 from nodes.raft.messages import (
     Append,
     Appended,
@@ -106,7 +106,7 @@ def _ignores(trial: Raft, src: str, messages: list[Any], now: Now) -> None:
         for m in messages:
             effects = trial.handle(Receive(src, m), now)
             if not all(map(_only_rejects, effects)) or _beliefs(trial) != before:
-                raise ViolationError("StaleRejected", f"it would act on that {type(m).__name__}")
+                departs("StaleRejected", f"it would act on that {type(m).__name__}")
 
 
 def _beliefs(core: Raft) -> object:

@@ -9,8 +9,8 @@ from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import bookkeeping, clients, leases, membership, snapshots
-from nodes.raft.invariants.observed import KEPT_MAX, Cluster, Node, Records
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.observed import KEPT_MAX, TERM, Cluster, Node, Records
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Entries, HardState
 
 
@@ -101,6 +101,7 @@ def promised(node: Node, send: Send, vote: tuple[int, str] | None) -> None:
 def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
     """Check that a restarted node has what was durable, and keeps its promise to a leader."""
     node = Node(cluster, core)
+    cluster.check(TERM, core)
     if before is None:
         return node
     term, vote = before.disk.durable_hard
@@ -125,9 +126,7 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
     if before.disk.acknowledged[0] == core.term:  # those that waited for the other entries may not have left
         node.disk.acknowledged = min(before.disk.acknowledged, (core.term, kept))
     if not before.disk.hard_writes and core.version < before.version:
-        raise ViolationError(
-            "VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart"
-        )
+        departs("VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart")
     if core.commit < core.log.start:
         raise ViolationError("LogKept", f"{core.id} restarted with a gap between its state and its log")
     if before.bound_ns != LONG_AGO:  # a node cannot tell for how long it was down

@@ -12,7 +12,7 @@ from nodes.kv import KeyValue
 from nodes.raft import changes
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Reign, is_read
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import Entry, Forward
 from nodes.raft.service import MEMBERS, TRANSFER
 
@@ -35,7 +35,7 @@ def declined(node: Node, request: Any, reply: dict[str, Any]) -> None:
             or _may_decline(core, node.reign, body)
         )
     if not has_reason:
-        raise ViolationError(
+        departs(
             "RefusalHasReason",
             f"{core.id} could have served {body['type']}, but responded with error {code}: {reply.get('text')}",
         )
@@ -82,9 +82,8 @@ def applied(node: Node, entry: Entry) -> None:
     core, body = node.core, entry.body
     if type(core.machine) is not KeyValue or body is None or body["type"] not in ("cas", "delete"):
         return
-    before: Any = node.cluster.summaries.get(node.commit)
     code = core.sessions[entry.client][1].get("code")
-    if not code or before is None or before[0] == core.machine.figures:  # a duplicate changes no digest
+    if not code or node.figures == core.machine.figures:  # a duplicate changes no digest
         return
     found = core.machine.read({"type": "read", "key": body["key"]})
     if "value" in found:
@@ -96,7 +95,7 @@ def applied(node: Node, entry: Entry) -> None:
             body["type"] == "cas" and body.get("create_if_not_exists")
         )
     if not is_true:
-        raise ViolationError(
+        departs(
             "RefusalHasReason",
             f"{core.id} rejected the {body['type']} {entry.identity} with error {code}, against its own data",
         )

@@ -9,8 +9,8 @@ from nodes.kernel import Send
 from nodes.raft.config import LARGE_BYTES
 from nodes.raft.core import FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import elections, large_messages, persistence, refusals, sessions, snapshots
-from nodes.raft.invariants.observed import Node, Peer, Reign, majority_of, remember, sent
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.observed import SUMMARY, Node, Peer, Reign, majority_of, sent
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Append, Appended
 
 
@@ -36,7 +36,7 @@ def sent_append(node: Node, send: Send, events: Sequence[Any]) -> None:
         if len(events) == 1:
             large_messages.copies(core, send, peer, prev)
     if count > 1 and (count > config.append_entries_max or size > config.append_bytes_max):
-        raise ViolationError(
+        departs(
             "FlowLimited", f"{core.id} sent {send.to} too much in one message: {count} entries, {size} bytes"
         )
     if prev > peer.acknowledged and len(events) == 1:
@@ -44,7 +44,7 @@ def sent_append(node: Node, send: Send, events: Sequence[Any]) -> None:
             peer.acknowledged, core.followers[send.to].match or core.term_start - 1, peer.hint, log.start
         )
         if prev > arrived and (size := log.bytes_between(arrived, prev)) > config.inflight_bytes_max:
-            raise ViolationError(
+            departs(
                 "FlowLimited", f"{core.id} sent {send.to} more entries while {size} bytes were unacknowledged"
             )
 
@@ -67,9 +67,9 @@ def got_append(node: Node, src: str, m: Append, effects: Sequence[Any], alone: b
         is_useful &= answer.rejected == prev
     if not is_useful:
         why = f"{core.id} responded to {len(m.entries)} entries after index {prev} with the useless {answer}"
-        raise ViolationError("RepairAdvances", why)
+        departs("RepairAdvances", why)
     if answer is not None and answer.ok and answer.lacks_state != core.lacks_state:
-        raise ViolationError("RepairAdvances", f"{core.id} misinformed {src} about whether it has a state")
+        departs("RepairAdvances", f"{core.id} misinformed {src} about whether it has a state")
 
 
 def _overwrote(core: Raft, m: Append, answer: Appended) -> None:
@@ -109,7 +109,7 @@ def got_appended(node: Node, src: str, m: Appended, effects: Sequence[Any], alon
                     and not peer.needs_compacted
                     and core.followers[src].next <= core.log.start
                 ):
-                    raise ViolationError(
+                    departs(
                         "RepairAdvances",
                         f"{core.id} had no snapshot, but did not offer {src} its first entries",
                     )
@@ -122,9 +122,7 @@ def _keeps_sending(core: Raft, name: str, index: int) -> None:
     progress = core.followers[name]
     is_idle = progress.match == progress.next - 1 == index >= core.log.start and progress.transfer is None
     if is_idle and type(core) is Raft:  # a subclass may hold entries back
-        raise ViolationError(
-            "RepairAdvances", f"{name} acknowledged entry {index}, but {core.id} sent no later one"
-        )
+        departs("RepairAdvances", f"{name} acknowledged entry {index}, but {core.id} sent no later one")
 
 
 def _caught_up(core: Raft, name: str, peer: Peer, m: Appended, alone: bool) -> None:
@@ -133,7 +131,7 @@ def _caught_up(core: Raft, name: str, peer: Peer, m: Appended, alone: bool) -> N
         return
     peer.wants_rest, transfer = False, core.followers[name].transfer
     if alone and transfer is not None and transfer.index <= m.index:
-        raise ViolationError("NothingLeft", f"{core.id} went on with a snapshot that {name} no longer needed")
+        departs("NothingLeft", f"{core.id} went on with a snapshot that {name} no longer needed")
 
 
 def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
@@ -188,7 +186,7 @@ def _repairs(core: Raft, reign: Reign, peer: str, m: Appended, effects: Sequence
             f"{peer} had rejected an append after entry {m.rejected}, but after handling that, {core.id} had "
             f"entry {resumes + 1} as the next one for {peer}; expected at most entry {latest + 1}"
         )
-        raise ViolationError("RepairAdvances", why)
+        departs("RepairAdvances", why)
 
 
 def counted_copies(core: Raft, reign: Reign) -> None:
@@ -252,15 +250,9 @@ def committed(node: Node, events: Sequence[Any]) -> None:
         if entry.body and node.reign is not None and commit == node.commit + 1:
             refusals.applied(node, entry)
         if entry.time > now_ms:
-            raise ViolationError(
-                "TimeFlows", f"{core.id} applied entry {commit} without advancing to its time"
-            )
+            departs("TimeFlows", f"{core.id} applied entry {commit} without advancing to its time")
         if node.version:
             snapshots.bounded(node, events)
-    summary = core.machine.figures, core.sessions.now, core.log[commit].term
-    if remember(node.cluster.summaries, commit, summary) != summary:
-        raise ViolationError(
-            "SameState",
-            f"{core.id}'s state at index {commit} differed from the first state that any node had there",
-        )
+    node.cluster.check(SUMMARY, core)
+    node.figures = core.machine.figures
     node.commit, node.machine = commit, core.machine

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any
-from zlib import crc32
-
-import msgspec
 
 from nodes.kernel import Persist
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import LEADER, PATIENCE, Raft
 from nodes.raft.invariants import bookkeeping, membership, versions
-from nodes.raft.invariants.observed import Cluster, Node, Reign, names, remember, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.observed import (
+    CONFIGURATION,
+    DATA,
+    Cluster,
+    Node,
+    Reign,
+    names,
+    timeouts_since,
+)
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Beginning, Snapshot
-
-_encode = msgspec.msgpack.Encoder().encode
 
 
 def written(node: Node, write: Persist, alone: bool) -> None:
@@ -56,12 +59,12 @@ def _begins(node: Node, alone: bool) -> None:
     versions.cluster_uses(node, "a snapshot")
     if held.incoming is None:  # it replaces the one that the node was receiving
         if alone and node.chunk[0] == core.term and node.chunk[1] > core.log.last_index:
-            raise ViolationError(
+            departs(
                 "RepairAdvances", f"{core.id} abandoned its leader's snapshot for an older one of its own"
             )
         node.chunk = 0, 0, 0
     elif held.saving is not None:
-        raise ViolationError("NothingLeft", f"{core.id} wrote its own snapshot and its leader's at once")
+        departs("NothingLeft", f"{core.id} wrote its own snapshot and its leader's at once")
     node.disk.compacted = core.commit, core.log.bytes_at(core.commit)
     same_state(node.cluster, core)
 
@@ -90,9 +93,7 @@ def installed(node: Node, events: Sequence[Any]) -> None:
             "LogKept", f"{core.id} lost entries that followed the snapshot at index {core.commit}"
         )
     if core.lacks_state:
-        raise ViolationError(
-            "RepairAdvances", f"{core.id} installed a snapshot, but still counted as damaged"
-        )
+        departs("RepairAdvances", f"{core.id} installed a snapshot, but still counted as damaged")
     same_state(node.cluster, core)
     membership.latest_members(core)
     node.log, node.disk.compacted = log, (core.commit, log.bytes_at(core.commit))
@@ -101,7 +102,7 @@ def installed(node: Node, events: Sequence[Any]) -> None:
 def goes_on(core: Raft, stored: int) -> None:
     """Check that an unfinished snapshot waits for a write or for a chunk. Until it ends, the old log stays."""
     if stored >= core.token and core.snapshots.incoming is None:
-        raise ViolationError("WorkFinished", f"{core.id} stopped writing its snapshot before the end")
+        departs("WorkFinished", f"{core.id} stopped writing its snapshot before the end")
 
 
 def closed(core: Raft) -> None:
@@ -111,9 +112,7 @@ def closed(core: Raft) -> None:
         core.followers[name].transfer is not None for name in peers
     )
     if len(core.sessions._readers) > used:
-        raise ViolationError(
-            "LogBounded", f"{core.id} kept a snapshot open that it was neither saving nor sending"
-        )
+        departs("LogBounded", f"{core.id} kept a snapshot open that it was neither saving nor sending")
 
 
 def bounded(node: Node, events: Sequence[Any]) -> None:
@@ -123,7 +122,7 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
     entries_max, bytes_max, end = 2 * config.log_entries_max, 2 * config.log_bytes_max, log.bytes_at(commit)
     expired_ms = core.sessions.now - 2 * config.session_ms
     if expired_ms > 0 and core.sessions and next(iter(core.sessions.values()))[2] < expired_ms:
-        raise ViolationError("LogBounded", f"{core.id} kept a session for more than twice its lifetime")
+        departs("LogBounded", f"{core.id} kept a session for more than twice its lifetime")
     if commit <= entries_max and end <= bytes_max:
         return
     needed = commit
@@ -132,12 +131,12 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
     entries, size = needed - log.start, log.bytes_between(log.start, needed)
     if entries > entries_max or size > bytes_max:
         why = f"{core.id} kept too many applied log entries in memory ({entries} entries, {size} bytes)"
-        raise ViolationError("LogBounded", why)
+        departs("LogBounded", why)
     held = core.snapshots
     entries, size = commit - node.disk.compacted[0], end - node.disk.compacted[1]
     is_busy = held.saving is not None or (held.incoming is not None and held.incoming.index > commit)
     if (entries > entries_max or size > bytes_max) and size > held.bytes and not is_busy and len(events) == 1:
-        raise ViolationError(
+        departs(
             "LogBounded",
             f"{core.id} took no snapshot, although its log had grown by {entries} entries, {size} bytes",
         )
@@ -167,25 +166,5 @@ def same_state(cluster: Cluster, core: Raft) -> None:
     """Compare the whole state with any earlier one at this index. Called where a snapshot is made or loaded."""
     if core.lacks_state or not core.commit:
         return
-    _same_data(cluster, core)
-    _same_members(cluster, core, core.commit, core.configurations.at(core.commit)[1])
-
-
-def _same_data(cluster: Cluster, core: Raft) -> None:
-    at, machine, sessions = core.commit, core.machine, core.sessions
-    oldest = sessions.now - core.config.session_ms
-    live = [item for item in sessions.items() if item[1][2] >= oldest]
-    state = crc32(_encode((machine.figures, machine.tables, sessions.now, live)))
-    if remember(cluster.states, at, state) != state:
-        why = f"{core.id}'s data or sessions at index {at} differed from those seen earlier at that index"
-        raise ViolationError("SameState", why)
-
-
-def _same_members(cluster: Cluster, core: Raft, at: int, configuration: Configuration) -> None:
-    members = names(configuration)
-    if members[0] and (known := remember(cluster.configurations, at, members)) != members:
-        why = (
-            f"{core.id} had the configuration (voters, learners) = {members} at index {at}, but "
-            f"{known} was seen earlier at that index"
-        )
-        raise ViolationError("LatestMembers", why)
+    cluster.check(DATA, core)
+    cluster.check(CONFIGURATION, core)

@@ -7,6 +7,7 @@ from typing import Any
 
 from nodes import kernel
 from nodes.description import WatchesSyncs
+from nodes.invariants.declared import Step
 from nodes.kernel import (
     CancelTimer,
     Persist,
@@ -37,7 +38,7 @@ from nodes.raft.invariants import (
     versions,
 )
 from nodes.raft.invariants.observed import Cluster, Node, Records
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import (
     Append,
     Appended,
@@ -68,6 +69,7 @@ class RaftState(WatchesSyncs):
 
     def __call__(self, name: str, core: Any, given: Any, effects: Sequence[Any], now: kernel.Now) -> None:
         cluster = self._cluster
+        cluster.event = given
         node = cluster.nodes.get(name)
         if node is None or node.core is not core:
             if self._ended or not isinstance(core, Raft):
@@ -137,9 +139,9 @@ class RaftState(WatchesSyncs):
             if reign.served:
                 clients.served(core, reign)
             if "heartbeat" not in node.timers:
-                raise ViolationError("TimerRuns", f"{name} was the leader, but had no heartbeat timer")
+                departs("TimerRuns", f"{name} was the leader, but had no heartbeat timer")
             if core.pre_votes is not None:
-                raise ViolationError("VotesGiven", f"{name} was the leader, but still had a set of pre-votes")
+                departs("VotesGiven", f"{name} was the leader, but still had a set of pre-votes")
             if core.hand_over.successor != reign.successor:
                 hand_over.chosen(core, reign, alone)
             if timer == "heartbeat" and alone:
@@ -153,6 +155,8 @@ class RaftState(WatchesSyncs):
             elections.voted(node)
             node.needs_deliveries = True
         node.role, node.last_index = core.role, core.log.last_index
+        if timer or (reign is None and type(given) is Stored):  # a follower's timer seldom fires
+            cluster.tables.tick(core, Step(name, given, now.monotonic_ns), len(cluster.nodes))
         if node.needs_restart:
             restarts.try_out(node, now)
         if node.needs_deliveries:

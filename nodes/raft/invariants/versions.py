@@ -8,7 +8,7 @@ from typing import Any
 from nodes.kernel import Receive
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Peer, Reign, timeouts_since
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Heartbeat, HeartbeatReply
 
 
@@ -28,14 +28,14 @@ def reported(core: Raft, name: str, peer: Peer, m: HeartbeatReply, alone: bool) 
     peer.report = peer.report or m
     if alone and core.version < min(m.agreed, core.last_version):
         why = f"{core.id} stayed at protocol version {core.version}, although {name} used version {m.agreed}"
-        raise ViolationError("VersionAgreed", why)
+        departs("VersionAgreed", why)
 
 
 def differs_from_leader(core: Raft, m: Heartbeat, answer: HeartbeatReply | None) -> None:
     """Check that a follower adopts its leader's later version, and reports its own later one."""
     is_unreported = core.version > m.version and answer is not None and answer.round and not answer.agreed
     if is_unreported or core.version < min(m.version, core.last_version):
-        raise ViolationError(
+        departs(
             "VersionAgreed",
             f"{core.id} stayed at protocol version {core.version} without telling its leader, which used {m.version}",
         )
@@ -45,7 +45,7 @@ def upgraded(node: Node, events: Sequence[Any]) -> None:
     core, reign = node.core, node.reign
     change = f"{core.id} went from protocol version {node.version} to {core.version}"
     if not node.version < core.version == node.disk.version <= core.last_version:
-        raise ViolationError(
+        departs(
             "VersionAgreed",
             f"{change} and wrote {node.disk.version}; expected to write a later one, up to {core.last_version}",
         )
@@ -63,9 +63,7 @@ def stays_at_first_version(core: Raft, reign: Reign) -> None:
     if reign.reconfigured_round and all(reign.peers[n].round <= reign.reconfigured_round for n in core.peers):
         return  # it counts the remaining members at the next response
     if core.last_version and _may_upgrade(core, reign, is_fresh=core.fresh):
-        raise ViolationError(
-            "VersionAgreed", f"{core.id} did not upgrade its cluster from protocol version 0"
-        )
+        departs("VersionAgreed", f"{core.id} did not upgrade its cluster from protocol version 0")
 
 
 def _may_upgrade(core: Raft, reign: Reign, *, is_fresh: bool) -> bool:

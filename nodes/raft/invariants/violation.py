@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
+
+from nodes import design_choices
 
 
 class ViolationError(AssertionError):
@@ -12,6 +15,12 @@ class ViolationError(AssertionError):
     def __init__(self, name: str, why: str) -> None:
         super().__init__(f"{name}: {why}")
         self.name, self.why = name, why
+
+
+def departs(name: str, why: str) -> None:
+    """Report that a node does not follow a choice of this design. A user's subclass gets only a warning."""
+    __tracebackhide__ = True
+    design_choices.departs(why, partial(ViolationError, name))
 
 
 @contextmanager

@@ -316,7 +316,7 @@ def test_a_claim_with_an_impossible_date_is_ignored(state, left_ms):
 
 def reap_with_date(membership, now_ns):
     for member, since_ns in list(membership._dead.items()):
-        if now_ns - since_ns >= SETTINGS["reap_after_s"] * 1000 * MS:
+        if now_ns - since_ns >= membership._config.reap_after_s * 1000 * MS:
             membership.remove(membership.members.claim(member), now_ns, expires=True)
 
 

@@ -39,8 +39,8 @@ def probes_succeed():
     one.ask(type="write", key="late", value=1)
 
 
-def probes_fail():
-    one = restarted()
+def probes_fail(**size):
+    one = restarted(**size)
     for has_nack in (True, False):
         one.timer("probe", 500)
         for request in sent(one.timer("indirect", 500), PingRequest):
@@ -48,6 +48,10 @@ def probes_fail():
                 one.receive(request.to, Nack(request.message.seq))
     for _ in range(3):
         one.timer("probe", 1000)
+
+
+def probes_with_two_helpers_fail():
+    probes_fail(n=4)
 
 
 def a_node_probes_for_another():
@@ -230,9 +234,9 @@ BREAKS = {
         (Replica, "held", 0, "current checksums"),
         (Queue, "put", nothing, "nor queued update"),
     ],
+    probes_with_two_helpers_fail: [(Detector, "not_answered", nothing, "its missing responses")],
     probes_fail: [
         (Detector, "ask_others", nothing, "did not ask"),
-        (Detector, "not_answered", nothing, "all nacks had arrived"),
         (Detector, "patience", lambda _: 1, "no more time"),
         (Membership, "accuse", nothing, "did not suspect"),
         (Membership, "adjust_health", nothing, "did not worsen"),

@@ -248,6 +248,7 @@ FIRST = {
 )
 def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant, core):
     system = SYSTEMS["fleet" if issubclass(core, Member) else "raft"]
+    monkeypatch.setattr(core, "__module__", "nodes.raft.bugs")  # so that choices of the design apply too
     build = builder("broken", core, RaftConfig, {})
     monkeypatch.setitem(SYSTEMS, "broken", replace(system, name="broken", build=build))
     space, failed = search_space(RunSpec(system="broken")), set()

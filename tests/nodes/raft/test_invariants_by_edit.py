@@ -144,11 +144,12 @@ def test_a_weakened_guard_is_caught(monkeypatch, script, function, old, new, inv
         script()
 
 
-def test_a_private_method_may_be_renamed(monkeypatch):
+def test_a_rule_does_not_end_silently_when_a_private_method_is_renamed(monkeypatch):
     monkeypatch.setattr(Raft, "_has_lease", Raft._holds_lease, raising=False)
     monkeypatch.delattr(Raft, "_holds_lease")
     edit(monkeypatch, Raft._serve_reads, "_holds_lease", "_has_lease")
-    lease_read()
+    with pytest.raises(AssertionError, match="_holds_lease"):
+        lease_read()
 
 
 def test_a_trial_does_not_reach_the_node_through_a_closure(monkeypatch):
