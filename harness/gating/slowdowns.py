@@ -66,7 +66,9 @@ def _joined(first: Slowdown, related: Sequence[Slowdown], protocol: str) -> Find
         finding.text = f"{rejections} Costs are per successful operation. {finding.text}"
     if related:
         names = [METRICS[worse[0].metric].words for worse in related]
-        finding.text += f" In the same runs, the {listing(names, len(names))} rose too."
+        finding.text += (
+            f" The {listing(names, len(names))} rose too; the report has the lines that accept them."
+        )
     for other in map(_of_metric, related):
         line = acceptance.suggestion(protocol, other)
         finding.details += [f"{other.text} It needs its own accepting line: {line}", *other.details]
