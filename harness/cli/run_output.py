@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from checkers import scope
 from checkers.result import Result, Verdict
 from harness.checking.verdicts import STYLES, brief_caveats, result_lines
 from harness.diagnosis.brief import Room, brief
@@ -39,6 +40,8 @@ def say_run(
         say_lines(told.caveats, "yellow")
         if verdict == "valid":
             say_lines(brief_caveats(results, told.caveats), "yellow")
+        elif verdict == "unknown":  # what was tolerated, such as dropped output, may be the reason
+            say_lines(scope.tolerated_lines(results), "yellow")
     say(f"verdict: {verdict}", STYLES[verdict])
     say_lines([told.reason], "bold")
 

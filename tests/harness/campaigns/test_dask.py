@@ -18,6 +18,7 @@ from harness.campaigns.jobs import Batch, Nearest, results
 from harness.campaigns.runner import State, read_journal, read_state
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
+from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
 from tests.sample_size import sized
 from tests.text import mentions
@@ -54,7 +55,7 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
     away = newest()
     failed = next(entry for entry in away.runs if entry.verdict == "invalid")
     folder = (Path("store") / "c" / "latest").resolve() / failed.folder
-    assert f"splitbrain replay {folder.relative_to(Path.cwd())}" in (folder / "report.html").read_text()
+    assert f"splitbrain replay {run_id(folder)}" in (folder / "report.html").read_text()
     assert (
         call("replay", str(folder)).out.count("\nidentical: schedule.yaml, history.jsonl, trace.jsonl\n") == 1
     )

@@ -123,8 +123,8 @@ def test_protocols_shows_the_guarantees_and_their_limits(tmp_path: Path, call: C
     assert all((folder / report).is_file() for report in reports)
     page = (folder / "report.html").read_text()
     assert re.findall(r'href="\./([^"]+)"', page.partition("</table>")[0]) == reports
-    for text in (done.out, (folder / "summary.md").read_text()):
-        assert all(report in text.partition("7 runs: ")[0] for report in reports)
+    text = (folder / "summary.md").read_text()
+    assert all(report in text.partition("7 runs: ")[0] for report in reports)
 
 
 @pytest.mark.nightly

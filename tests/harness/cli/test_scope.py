@@ -80,7 +80,7 @@ def test_output_that_was_dropped_is_quoted(call: Call, mistake: str, quoted: str
     run = (
         "test --bin ./node.py --workload echo --nodes 1 --time-limit 0.5 --rate 40 --op-timeout 0.5 --seed 1"
     )
-    out = call(*run.split()).out
+    out = call(*run.split(), "--verbose").out
     header = (directory_of(out) / "report.html").read_text().partition("</header>")[0]
     assert ("garbage.log" in out) == ("garbage.log" in header) == bool(quoted)
     assert quoted in out

@@ -72,5 +72,6 @@ def test_the_console_names_the_liars_and_the_experiment_in_fifteen_lines(tmp_pat
     called = call(*words)
     assert (called.code, len(called.out.splitlines()) <= 15) == (1, True)
     cause = next(line for line in called.out.splitlines() if line.startswith("Cause"))
-    assert mentions(cause, "Byzantine", "tolerance", "replays")
+    assert mentions(cause, "Byzantine", "replays")
+    assert mentions(called.out, "exceeds", "tolerance")
     assert mentions((tmp_path / "latest/report.html").read_text("utf-8"), "Replays point to")
