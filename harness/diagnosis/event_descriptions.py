@@ -46,7 +46,10 @@ def invariant_reason(event: TraceEvent, length: int) -> str:
     rule = re.match(r"((?:[A-Z][a-z]*)+)(?<!Error)(?<!Exception): (?=\S)", why)
     if rule is None or rule[1].istitle() or rule[1].isupper():
         return prose.cut(why, length)
-    return f"{prose.cut(why[rule.end() :], length)} (rule `{rule[1]}`)"
+    reason = prose.cut(why[rule.end() :], length)
+    if re.search(r" \([a-z ]+\)$", reason):  # one remark in parentheses is enough
+        return f"{reason[:-1]}; rule `{rule[1]}`)"
+    return f"{reason} (rule `{rule[1]}`)"
 
 
 def invariant_words(name: str) -> str:

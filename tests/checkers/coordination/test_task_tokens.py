@@ -99,3 +99,13 @@ def test_a_name_that_may_stand_for_two_tasks_is_not_valid() -> None:
     result = h.judge(Tasks())
     assert result.verdict == "unknown"
     assert "purged" in result.why
+
+
+@pytest.mark.parametrize(("timeout_ms", "limit"), [(125, "timeout of 0.125"), (1000, "lease of 0.5")])
+def test_an_overlap_is_explained_by_the_limit_that_ends_first(timeout_ms: int, limit: str) -> None:
+    h = History()
+    h.done(0, "create", {"tasks": [{"name": "t", "timeout_ms": timeout_ms}]})
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    h.done(1, "claim", {"holder": "b", "lease_ms": 500}, {"name": "t", "token": 2})
+    (overlap,) = (one for one in h.judge(Tasks()).anomalies if one.type == "two-holders")
+    assert limit in overlap.explanation
