@@ -91,8 +91,13 @@ def test_the_hand_written_reference_pages_are_short():
     assert sum(len(pages.text(f"{name}.md").split()) for name in names) < 7_000
 
 
+def test_each_earlier_version_names_its_commit():
+    _, _, *earlier = re.split(r"^## .*\n\n", pages.text("../CHANGELOG.md"), flags=re.MULTILINE)
+    assert all(re.match(r"Commit `[0-9a-f]{7,}`", version) for version in earlier)
+
+
 def test_no_page_names_a_commit():
-    texts = {page: page.read_text(encoding="utf-8") for page in (*MANUAL, ROOT / "CHANGELOG.md")}
+    texts = {page: page.read_text(encoding="utf-8") for page in MANUAL}
     assert [f"{page}: {commit}" for page, text in texts.items() for commit in COMMIT.findall(text)] == []
 
 
