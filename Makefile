@@ -17,7 +17,7 @@ PACKAGE ?= harness
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help runtime tools setup demo fleet-demo test gate nightly lint bench quick bugs wheel modules reference screenshot clean
+.PHONY: help runtime tools setup demo fleet-demo test gate nightly lint bench quick bugs wheel docs pages modules reference screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  simulate Raft, gossip and BFT under faults, and find a planted bug"
@@ -31,6 +31,7 @@ help:
 	@echo "make quick          run the quick campaign"
 	@echo "make bugs           check that each planted bug is caught"
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
+	@echo "make docs           build the manual as a site in build/site; make pages leaves out the example reports"
 	@echo "make modules        say what each module of PACKAGE=harness does"
 	@echo "make reference      regenerate the reference pages of faults, checkers, workloads and System"
 	@echo "make screenshot     regenerate the pictures in docs/ (needs Chromium)"
@@ -104,6 +105,15 @@ wheel: $(STAMP)
 	rm -rf build/wheel build/lib*
 	SPLITBRAIN_PURE=1 $(BIN)/python -m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir dist .
 	@ls dist
+
+docs: $(STAMP) pages
+	$(BIN)/python docs/site/example_reports.py build/site
+	@echo "open build/site/index.html"
+
+# Sphinx checks only the pages that it reads, so every build starts afresh.
+pages: $(TOOLS)
+	rm -rf build/site build/doctrees
+	$(BIN)/sphinx-build --quiet --fail-on-warning --jobs auto --conf-dir docs/site --doctree-dir build/doctrees . build/site
 
 modules:
 	@$(PYTHON) docs/modules.py $(PACKAGE)

@@ -49,19 +49,17 @@ class Checker(Protocol):
     """The interface of a checker, which returns a verdict on a recorded run. It is selected by ``name``.
 
     ``anomalies`` lists every anomaly type that it can report, and ``checkers/pairs`` has a self-test for each. The
-    other attributes are optional for third-party checkers:
+    other attributes are optional for third-party checkers, and declare:
 
-    | attribute | declares |
-    |---|---|
-    | ``summary``, ``guarantee`` | the question that it answers; the property that it tests |
-    | ``guarantee_for(options)`` | the property that it tests under these options, if that varies |
-    | ``accepts`` | its options (checkers/declarations.py) |
-    | ``severity`` | that of its anomalies, unless they declare their own |
-    | ``requires``, ``detects`` | the promise under which it applies; the defects for which hunts choose it |
-    | ``functions``, ``bearing`` | the operations that it understands (checkers/functions.py) |
-    | ``checked_results`` | the updates whose results it checks (checkers/answers.py); True for all |
-    | ``initial_state`` | the state that it assumes at the start, in words |
-    | ``final_violations`` | True if later ops cannot undo a violation, which allows online checking |
+    - ``summary``, ``guarantee``: the question that it answers; the property that it tests
+    - ``guarantee_for(options)``: the property that it tests under these options, if that varies
+    - ``accepts``: its options (checkers/declarations.py)
+    - ``severity``: that of its anomalies, unless they declare their own
+    - ``requires``, ``detects``: the promise under which it applies; the defects for which hunts choose it
+    - ``functions``, ``bearing``: the operations that it understands (checkers/functions.py)
+    - ``checked_results``: the updates whose results it checks (checkers/answers.py); True for all
+    - ``initial_state``: the state that it assumes at the start, in words
+    - ``final_violations``: True if later ops cannot undo a violation, which allows online checking
 
     If only some anomaly types are final, ``final_violations`` is a static method from the options to those types.
     """

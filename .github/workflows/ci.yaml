@@ -1,4 +1,4 @@
-# Lint and tests. Tests that need root or a program that the runner lacks are skipped; .ci/run runs those too.
+# Lint, the site and tests. Tests that need root or a program that the runner lacks are skipped; .ci/run runs those too.
 name: ci
 on:
   push:
@@ -19,6 +19,7 @@ jobs:
       matrix:
         include:
           - {target: lint, python: "3.11"}
+          - {target: docs, python: "3.13"}
           - {target: test, python: "3.11"}
           - {target: test, python: "3.13"}
     steps:

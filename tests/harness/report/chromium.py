@@ -97,7 +97,7 @@ class Page:
         if "loaderId" in self.call("Page.navigate", url=url):  # or else only the fragment has changed
             while self._receive().get("method") != "Page.loadEventFired":
                 pass
-        self.eval("window.splitbrain ? window.splitbrain.ready.then(() => true) : true")
+        self.eval("window.splitbrain?.ready ? window.splitbrain.ready.then(() => true) : true")
         self.settle()
 
     def screen(self, width: int, height: int = 900, *, dark: bool = False) -> None:

@@ -1,0 +1,39 @@
+# The steps of .ci/nightly that need neither a quiet machine, several Pythons nor micromamba.
+# The hunts and the guest have their own workflows.
+name: nightly
+on:
+  schedule:
+    - cron: "7 1 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  step:
+    name: ${{ matrix.step }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [large-samples, no-compiler, old-pytest, demo-can-fail, day, hunt-snapshots, upgrades, search, planted-bugs]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # upgrades start from an earlier release
+          persist-credentials: false
+      # The script needs root on Debian, and starts a container engine of its own.
+      - run: |
+          docker run --rm --init --privileged --volume /var/lib/docker --volume "$PWD:/src" --workdir /src debian:12 sh -ec '
+            apt-get update -qq
+            apt-get install -y -qq build-essential ca-certificates git python3-dev
+            git config --system safe.directory "*"
+            .ci/nightly ${{ matrix.step }}'
+      - run: sudo chown -R "$USER" .
+        if: always()
+      - uses: actions/upload-artifact@v6
+        if: failure()
+        with:
+          name: nightly-${{ matrix.step }}
+          path: |
+            store/
+            !store/**/latest
