@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,7 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent
 PULL_REQUEST = "gossip-bug-trimmed-replay"
-GATE_SIZE, FAILURE_SIZE = "1100,990", "1280,644"
+GATE_SIZE, FAILURE_SIZE = "1100,450", "1280,644"
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,960"
@@ -98,6 +99,7 @@ def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
     ):
         # The pictures show the default store, and no path of this machine.
         text = (source / "report.html").read_text("utf-8").replace(str(store), "store")
+        text = re.sub(r" --store store[\w/]*", "", text)
         page.write_text(text + style, "utf-8")
         photograph(browser, page, picture, size, directory)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import linecache
+import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -160,7 +161,10 @@ def headline(run: Path) -> list[str]:
 def symptom(run: Path) -> str:
     """Return the worst anomaly of a stored run as a sentence; empty if it has none."""
     found = _diagnosis(run)
-    return prose.cut(found.title, SYMPTOM_MAX) if found else ""
+    title = found.title if found else ""
+    if len(title) > SYMPTOM_MAX:  # long data is in parentheses at the end
+        title = re.sub(r" \([^)]*\)?\.$", ".", title)
+    return prose.cut(title, SYMPTOM_MAX)
 
 
 def _diagnosis(run: Path) -> Headline | None:

@@ -233,7 +233,7 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
         runs = count(hunter.scheduler.differing, "run")
         return f"{text} In at least {runs}, a node behaved differently from the base."
     if hunter.new is None and hunter.origins.base_is_complete:
-        return f"{text} Apart from timeouts, no node was seen to behave differently from the base."
+        return f"{text} No node was seen to send or store anything that the base would not."
     return text
 
 

@@ -208,7 +208,8 @@ class Gate:
     def _doubtful(self) -> list[Edit]:
         """Return the edits that may differ from the base although no run did. Callers stand for new functions."""
         edited = [edit for edit in self._risky if not edit.is_new]
-        return edited if self._mutations.has_shown_none else simplifications(self.change, edited)
+        is_blind = self._mutations.has_shown_none and not self._reach.is_retimed
+        return edited if is_blind else simplifications(self.change, edited)
 
     def _ask_about(self, protocol: Affected) -> None:
         if self._has_bug:
@@ -262,7 +263,8 @@ class Gate:
                 hunter.resume(inquiry, self.floor)
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
-        self._reach.add(protocol.name, hunter, has_new_logic=bool(risky))
+        if hunter.new is None and not hunter.aborted and self._may_pass():
+            self._reach.add(protocol.name, inquiry, hunter, has_new_logic=bool(risky))
         if risky and hunter.origins.base_is_complete and self._may_pass():
             self._mutations.count_differences(hunter)
         if mutants_s and not (hunter.new or hunter.aborted):

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.gating.answers import Answer
+from harness.gating import timing
+from harness.gating.answers import Answer, Inquiry
 from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.edits import Edit
 from nemeses.phrases import count, listing
@@ -18,22 +19,30 @@ class Reach:
 
     def __init__(self, ref: str) -> None:
         self._ref = ref
-        self._runs = 0
+        self._is_compared = False
+        self.is_retimed = False
+        """whether many runs of a protocol differed, but only in their timing"""
         self._differing: dict[str, int] = {}
         """protocol -> how many of its runs differed; a refactoring in which none did is left out"""
 
-    def add(self, protocol: str, hunter: ChangeHunter, *, has_new_logic: bool) -> None:
-        if hunter.origins.base_is_complete:
-            self._runs += hunter.short.runs
-            if has_new_logic or hunter.scheduler.differing:
-                self._differing[protocol] = hunter.scheduler.differing
+    def add(self, protocol: str, inquiry: Inquiry, hunter: ChangeHunter, *, has_new_logic: bool) -> None:
+        """Count the runs of a hunt that differed. If none did, look for a difference in timing."""
+        if not hunter.origins.base_is_complete:
+            return
+        self._is_compared = True
+        differing = hunter.scheduler.differing
+        if not differing:
+            differing = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
+            self.is_retimed |= differing >= DIFFERING_MIN
+        if has_new_logic or differing:
+            self._differing[protocol] = differing
 
     def add_to(self, answer: Answer, risky: Sequence[Edit]) -> None:
         """Make a pass weak if few runs reached the new logic, which is in the edits ``risky``."""
         few = {name: runs for name, runs in self._differing.items() if runs < DIFFERING_MIN}
         if few:
             most = max(few.values())
-            runs = f"only {count(most, 'run')}" if most else "no run"
+            runs = f"only {count(most, 'compared run')}" if most else "no compared run"
             which = f" of {listing([*few])}" if len(self._differing) > 1 else ""
             answer.weak.append(
                 f"{runs}{which} behaved differently from {self._ref}. If you meant to change behaviour, "
@@ -42,7 +51,7 @@ class Reach:
         elif self._differing:
             runs = count(sum(self._differing.values()), "run")
             answer.brief = f"At least {runs} reached behaviour that differs from {self._ref}."
-        elif self._runs:
+        elif self._is_compared:
             answer.brief = "The edits only restate the nodes' logic."
             answer.conclusion = f"Behaved like {self._ref} in all compared runs."
 

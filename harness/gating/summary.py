@@ -40,11 +40,19 @@ def points(decision: Decision) -> list[Point]:
     if decision.deciding:
         return [point for section in decision.deciding for point in _obstacles(section)]
     sections = sorted(decision.sections, key=lambda one: one.question not in (NOTICED, TESTED))
-    weak = [Point(one, _sentence(reason)) for one in sections for reason in one.answer.weak]
+    weak = [Point(one, _sentence(reason)) for one in sections for reason in _weaknesses(one)]
     distinct: dict[tuple[str, str], Point] = {}
     for point in (*weak, *(point for section in sections for point in _warnings(section))):
         distinct.setdefault((point.section.protocol, point.text), point)
     return list(distinct.values())
+
+
+def _weaknesses(section: Section) -> list[str]:
+    """Return why a pass is weak. The costs that were not decided have one remedy, so they are one reason."""
+    weak = section.answer.weak
+    if section.question == SLOWER and weak and not section.answer.skipped:
+        return [f"{listing(weak, len(weak))}; allow more --minutes"]
+    return weak
 
 
 def _obstacles(section: Section) -> Iterator[Point]:

@@ -11,7 +11,7 @@ from pathlib import Path
 from textwrap import shorten
 from typing import NamedTuple
 
-from harness.gating import summary
+from harness.gating import acceptance, summary
 from harness.gating.decision import Decision, Section
 from harness.gating.summary import Point
 
@@ -85,6 +85,9 @@ def _acceptances(point: Point, prefix: str) -> Iterator[Line]:
     for what, text in _actions(point):
         if what not in (summary.REPLAY, summary.CONFIRM):
             yield Line(f"{prefix} {what[0].lower()}{what[1:]}: {_plain(text)}")
+    details = point.finding.details if point.finding else []
+    if any(detail.endswith(acceptance.PLACEHOLDER) for detail in details):
+        yield Line("      The report has a further line for each of the other costs.")
 
 
 def _evidence(point: Point) -> Iterator[Line]:

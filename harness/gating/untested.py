@@ -58,7 +58,7 @@ def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None
     for edit in risky:
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
         if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
-            text = f"Check {edit.function} by hand: {few} behaved differently from the base."
+            text = f"Check {edit.function} by hand: {few} showed other messages or writes than the base."
             places = [Place(edit.file, *span) for span in _joined(edit.statements)]
             answer.findings.append(Finding(text=text, level="warning", places=places))
 

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from harness.cli.init_templates import PROTOCOL
-from harness.gating import correctness, deployment, performance
+from harness.gating import correctness, deployment, performance, timing
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.mutation import selection
 from harness.hunting.scheduler import Bounds
@@ -94,6 +94,7 @@ def only_the_hunt(monkeypatch):
     monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
     end_hunts_after(monkeypatch, 70)
     monkeypatch.setattr(correctness, "RUNS_MIN", 10)
+    monkeypatch.setattr(timing, "PAIRS_PER_DIFFERENCE", 2)
     monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
     monkeypatch.setattr(correctness, "EXPLAIN_S", 300.0)
 
@@ -112,6 +113,6 @@ def slowdown(monkeypatch):
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
     monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
-    hunter = Mock(scheduler=Mock(differing=0, runs=0), short=Mock(runs=0), new=None, hunted_s=0)
+    hunter = Mock(scheduler=Mock(differing=0, runs=0), new=None, hunted_s=0)
     monkeypatch.setattr(correctness, "hunt", lambda *_, **__: hunter)
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))

@@ -8,11 +8,13 @@ from unittest.mock import Mock
 import pytest
 
 from benchmarks.gate import amber_rows
-from harness.gating import deployment, reports, skipped, terminal
+from harness.gating import deployment, reports, skipped, terminal, timing
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
 from harness.gating.reach import Reach
 from harness.hunting.simulated_scheduler import SimulatedScheduler
+from harness.hunting.space import search_space
+from harness.planning.spec import RunSpec
 from tests.golden import assert_golden, screen_lines
 from tests.harness.gating.projects import REFACTORED, REWRITTEN, end_hunts_after, only_the_hunt, project
 from tests.text import mentions
@@ -109,10 +111,23 @@ def test_no_weakness_and_no_edit_to_a_check_is_left_out():
     ("differing", "has_new_logic", "is_weak"),
     [([10], True, False), ([9], True, True), ([0], False, False), ([1], False, True), ([99, 0], True, True)],
 )
-def test_every_protocol_must_reach_the_change(differing, has_new_logic, is_weak):
+def test_every_protocol_must_reach_the_change(monkeypatch, differing, has_new_logic, is_weak):
+    monkeypatch.setattr(timing, "retimed_runs", lambda *_: 0)
     reach, answer = Reach("main"), Answer(summary="")
     for number, runs in enumerate(differing):
-        hunter = Mock(scheduler=Mock(differing=runs), short=Mock(runs=100))
-        reach.add(str(number), hunter, has_new_logic=has_new_logic)
+        hunter = Mock(scheduler=Mock(differing=runs))
+        reach.add(str(number), Mock(), hunter, has_new_logic=has_new_logic)
     reach.add_to(answer, [])
     assert bool(answer.weak) == is_weak
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("delay", "retimed"), [("2_000_000", 2), ("10**6", 0)])
+def test_another_timeout_is_a_difference(project, monkeypatch, delay, retimed):
+    monkeypatch.setattr(timing, "PAIRS_PER_DIFFERENCE", 3)
+    source = "from splitbrain import SetTimer\n" + REFACTORED.replace(
+        "[write]", "[write, SetTimer('t', DELAY, DELAY)]"
+    )
+    project.commit(source.replace("DELAY", "1_000_000"))
+    project.edit(source.replace("DELAY", delay))
+    assert timing.retimed_runs(search_space(RunSpec(system="protocol.py")), "main", 1, 2) == retimed
