@@ -113,9 +113,10 @@ class Decision(msgspec.Struct, kw_only=True):
     def headline(self) -> str:
         if self.weaknesses and self.is_strict:
             return "Inconclusive: --strict rejects a weak pass"
+        how = "on weak evidence" if self.weaknesses else "with a warning"
         return {
             "passed": "Passed",
-            "warning": f"Passed {'weakly' if self.weaknesses else 'with a warning'}: review before you merge",
+            "warning": f"Passed {how}: review before you merge",
             "undecided": "Inconclusive: do not merge yet",
             "failed": "Failed: do not merge",
         }[self.word]

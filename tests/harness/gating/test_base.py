@@ -15,6 +15,7 @@ from harness.gating.change import Change
 from harness.gating.decision import CHECKED, NOTICED, SLOWER, Decision
 from harness.gating.floor import Floor
 from harness.gating.gate import Gate, affected
+from harness.gating.origin import Origins
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning import versions
 from harness.planning.spec import RunSpec
@@ -244,7 +245,9 @@ def test_a_decision_of_the_previous_release_opens():
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_withdrawn_promise_can_be_accepted(project):
+def test_a_withdrawn_promise_can_be_accepted(project, monkeypatch):
+    # These stale reads break the remaining guarantees too, which would end the gate before the base's checks.
+    monkeypatch.setattr(Origins, "is_new", lambda _, spec, _sign: spec.checks_from is not None)
     stale = CORRECT.replace(
         "if self.id == self.primary:", "if self.id == self.primary or self.data.is_read(body):"
     )
