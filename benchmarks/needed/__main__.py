@@ -4,7 +4,7 @@
 
 ``cases.yaml`` gives the cases. One is a patch below ``benchmarks/``, or a planted bug as ``SYSTEM:BUG``. ``--case``
 tries another one. The exit code is 1 if a case is no longer found, or is found about as soon without its recipe or
-scenario. Runs are counted and not timed, so the machine's load does not matter. Recipes of long runs are not supported.
+scenario. Runs are counted and not timed, so the machine's load does not matter. Long recipes are not supported.
 """
 
 from __future__ import annotations
