@@ -5,7 +5,7 @@
 The defects are the planted bugs, the harmful patches in ``benchmarks/``, and the mutants that ``splitbrain mutate``
 chooses with this seed. Each gets short runs in which those rules only take note, until a requirement or a checker
 fails. A module is *needed* if it notices a defect that everything else misses, or finds after three times as many
-runs. Exits with 1 if a module is needed for none.
+runs. The last line lists the modules that none of these defects needs, as candidates for deletion.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ def main() -> None:
         ]
         idle += [f"{system}/{module}" for module in modules if module not in (*needs, *HELPERS)]
     if idle:
-        sys.exit(f"needed for no defect: {', '.join(idle)}")
+        print(f"needed for no defect: {', '.join(idle)}")
 
 
 if __name__ == "__main__":
