@@ -20,8 +20,8 @@ import tempfile
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent
-PULL_REQUEST = "gossip-bug-trimmed-replay"
-GATE_SIZE, FAILURE_SIZE = "1100,450", "1280,644"
+PULL_REQUEST = "primary-backup-bug-duplicate-ack"
+GATE_SIZE, FAILURE_SIZE = "1100,490", "1280,644"
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,960"
@@ -80,7 +80,8 @@ def readme_pictures(browser: str, directory: str) -> None:
 def failed_gate(directory: str) -> Path:
     """Gate the walkthrough's change in a clone of the last commit, and return the store."""
     run(
-        [sys.executable, "benchmarks/gate.py", f"hard/{PULL_REQUEST}", "--store", directory], str(DOCS.parent)
+        [sys.executable, "benchmarks/gate.py", f"first/{PULL_REQUEST}", "--jobs=1", "--store", directory],
+        str(DOCS.parent),
     )
     return Path(directory, f"{PULL_REQUEST}-1")
 

@@ -35,7 +35,7 @@ def test_the_campaign_of_the_readme(tmp_path, call):
 @pytest.mark.needs("git")
 @pytest.mark.parametrize(("page", "commands"), [("gate.md", 3), ("walkthrough.md", 6)])
 def test_the_gate(tmp_path, monkeypatch, page, commands):
-    for name in (*PACKAGES, "benchmarks/pull_requests"):
+    for name in (*PACKAGES, "benchmarks/pull_requests", "benchmarks/protocols"):
         shutil.copytree(
             pages.DOCS.parent / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__")
         )

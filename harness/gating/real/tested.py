@@ -73,7 +73,8 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
             found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
     elif required:
         found.undecided = (
-            "--require-tested needs changed Python functions in a client file's or a program's nodes"
+            "--require-tested needs changed Python functions in a client file's or a program's nodes; "
+            "run the gate without it, and review the change by hand"
         )
     return found
 
