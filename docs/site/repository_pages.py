@@ -9,6 +9,7 @@ import builtins
 import re
 import shutil
 from pathlib import Path
+from typing import Any
 
 from docutils import nodes
 from sphinx import addnodes
@@ -71,6 +72,12 @@ def unlink_builtins(_app: Sphinx, tree: nodes.document) -> None:
             link.replace_self(nodes.Text(link["reftarget"]))
 
 
+def elide_defaults(*event: Any) -> tuple[str, str | None] | None:
+    """Write ``...`` for a default such as ``<factory>``, with which Sphinx cannot parse and format a signature."""
+    *_, signature, returns = event
+    return (re.sub(r"<(?:[^<>]|<\w+>)+>", "...", signature), returns) if signature else None
+
+
 def write_front_page(app: Sphinx, error: Exception | None) -> None:
     if error is None:
         shutil.copyfile(app.outdir / f"{app.config.root_doc}.html", app.outdir / "index.html")
@@ -81,5 +88,6 @@ def setup(app: Sphinx) -> dict[str, bool]:
     app.connect("doctree-read", hide_maintainers_pages)
     app.connect("doctree-read", resolve_directories)
     app.connect("doctree-read", unlink_builtins)
+    app.connect("autodoc-process-signature", elide_defaults)
     app.connect("build-finished", write_front_page)
     return {"parallel_read_safe": True}
