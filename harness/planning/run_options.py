@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar, get_args
@@ -53,6 +54,15 @@ THIRD_PARTY_IN_DOCKER = Scope(
 THIRD_PARTY_PROCESSES = Scope(
     "to the processes of third-party systems and Maelstrom nodes",
     lambda spec, sut: spec.has_local_processes and sut.protocol is None,
+)
+PROTOCOL_OVER_TCP = Scope(
+    "to a protocol's processes over TCP, on Linux",
+    lambda spec, sut: (
+        spec.has_local_processes
+        and spec.transport == "tcp"
+        and sut.protocol is not None
+        and sys.platform == "linux"
+    ),
 )
 GUEST = Scope("in the environment `vm`", lambda spec, _: spec.env == "vm")
 WITH_NETEM = Scope(
@@ -146,6 +156,7 @@ INIT_TIMEOUT_S = Option("init_timeout_s", DURATION, 10.0, REAL_CLUSTERS)
 WRITE_BACK_S = Option("write_back_s", DURATION, math.inf, THIRD_PARTY_PROCESSES)
 COUNT_SYNCS = Option("count_syncs", BOOLEAN, default=False, scope=THIRD_PARTY_PROCESSES)
 TRACE_FILES = Option("trace_files", BOOLEAN, default=False, scope=THIRD_PARTY_PROCESSES)
+HALF_OPEN = Option("half_open", BOOLEAN, default=False, scope=PROTOCOL_OVER_TCP)
 BASE_IMAGE: Option[str | None] = Option("base_image", IMAGE_NAME, None, DOCKER)
 IMAGE: Option[str | None] = Option("image", IMAGE_NAME, None, THIRD_PARTY_IN_DOCKER)
 LINKS: Option[Links | None] = Option("links", _choice(Links), None, PROTOCOL_IN_DOCKER)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.gating.real.runs import plain_run
 from harness.hunting.space import SearchSpace
-from harness.planning.run_options import VALUE_BYTES, VALUE_BYTES_MAX
+from harness.planning.run_options import HALF_OPEN, VALUE_BYTES, VALUE_BYTES_MAX
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
 from nemeses.schedule import FIRST_MS
@@ -20,10 +20,12 @@ from nemeses.schedule import FIRST_MS
 RUNTIME_FAULTS = {
     "power-losses": ["power-loss:all", "power-loss:leader"],
     "broken-connections": ["link:corruption", "kill:one"],
-    "half-open-connections": ["partition", "pause:leader"],
+    "silent-peers": ["partition", "pause:leader"],
 }
 """A partition of our own nodes drops frames and keeps the connections open, and a corrupted frame breaks one."""
 RUNTIME_RUN_S = 10.0
+HALF_OPEN_RECOVERY_S = 3.0
+"""what half-open connections add to a recovery: a node gives one up after two seconds without an acknowledgement"""
 DISK_ERRORS = {"failed-syncs": "failed-sync", "full-disks": "full"}
 """name of a run -> its variant of the fault ``disk``"""
 DISK_FAULT_MS = 1_000
@@ -42,6 +44,8 @@ def runtime_runs(space: SearchSpace, seed: int) -> Iterator[tuple[str, RunSpec]]
         yield name, replace(plain, seed=own_seed, nemesis=[], faults=faults)
     for name, nemesis in RUNTIME_FAULTS.items():
         yield name, replace(plain, nemesis=nemesis)
+    if HALF_OPEN.scope.includes(plain, space.system):
+        yield "half-open-connections", _with_vanishing_peers(plain, space)
     if space.system.large_values and "register" in space.workloads:
         options = {
             **plain.options,
@@ -49,6 +53,20 @@ def runtime_runs(space: SearchSpace, seed: int) -> Iterator[tuple[str, RunSpec]]
         }  # a `cas` has two, which fill a request
         slow = replace(plain, workload="register", rate=2.0, concurrency=1, op_timeout=10.0, recovery_s=5.0)
         yield "largest-messages", replace(slow, options=options | {"workload": {"keys": 1}})
+
+
+def _with_vanishing_peers(plain: RunSpec, space: SearchSpace) -> RunSpec:
+    """Kill each node in turn, unnoticed by its peers. In the end every link has had to replace a dead connection."""
+    kills: list[Fault] = []
+    for node in plain.node_names():
+        start_ms = _after(kills) if kills else FIRST_MS
+        kills.append(replace(_on_all("kill", "explicit", start_ms, GAP_MS), target=(node,)))
+    declared = space.system.recovery_s
+    usual_s = plain.recovery_s or (declared(plain.options.get("config", {})) if declared else 0.0)
+    options = {**plain.options, HALF_OPEN.name: True}
+    return replace(
+        plain, nemesis=[], faults=kills, recovery_s=usual_s + HALF_OPEN_RECOVERY_S, options=options
+    )
 
 
 def _disk_schedules(nodes: Sequence[str]) -> Iterator[tuple[str, list[Fault]]]:

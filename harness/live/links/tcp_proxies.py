@@ -7,11 +7,14 @@ drop, duplicate, reorder, corrupt or throttle them. Nodes must detect corruption
 The first two frames of a connection are its handshake. They are subject to partitions and delays, but exempt from
 random loss, duplication and reordering. The handshake reply, the only traffic in the reverse direction, is always
 delivered.
+
+With ``half_open``, a node is never told that its peer has closed a connection, as if the peer's machine had vanished.
 """
 
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Callable
 from functools import partial
 from typing import cast
@@ -27,6 +30,8 @@ HIGH_WATER = 1 << 20
 """A proxy has two connections: the near end to the node that dials, the far end to the node that is dialled. While
 more bytes than this wait to be sent to the far end, nothing is read from the near end."""
 HOST = "127.0.0.1"
+IP_MINTTL, TTL_MAX = 21, 255
+"""With this socket option, Linux drops the segments that have a lower time to live. Nodes send with the usual 64."""
 
 Address = tuple[str, int]
 
@@ -43,9 +48,13 @@ class LinkProxies(Wires):
         streams: Streams,
         listen_on: str = HOST,
         dialled_at: str = HOST,
+        *,
+        half_open: bool = False,
     ) -> None:
         super().__init__(streams)
         self.nodes = nodes
+        self.half_open = half_open
+        self._silenced: list[asyncio.Transport] = []
         self._listen_on = listen_on
         self._dialled_at = dialled_at
         self.latency = Latency()
@@ -63,10 +72,21 @@ class LinkProxies(Wires):
             self._servers[link] = await loop.create_server(partial(NearEnd, self, wire), self._listen_on, 0)
 
     def close(self) -> None:
+        self.half_open = False
         for link, server in self._servers.items():
             server.close()
             for end in list(self.near_ends[link]):
                 end.abort()
+        for transport in self._silenced:
+            transport.abort()
+
+    def silence(self, transport: asyncio.Transport) -> None:
+        """Keep a connection open until the run ends, but let the kernel acknowledge nothing more on it."""
+        if transport.is_closing():
+            return
+        transport.get_extra_info("socket").setsockopt(socket.IPPROTO_IP, IP_MINTTL, TTL_MAX)
+        transport.pause_reading()
+        self._silenced.append(transport)
 
     def address_book(self, node: str) -> dict[str, Address]:
         """Return the address at which ``node`` dials each of the others."""
@@ -146,8 +166,16 @@ class NearEnd(asyncio.Protocol):
         self._proxies.near_ends[self._wire.src, self._wire.dst].discard(self)
         if self._dialling is not None:
             self._dialling.cancel()
-        if self._far is not None:
+        if self._far is not None and self._proxies.half_open:
+            self._proxies.silence(self._far)
+        elif self._far is not None:
             self._far.close()
+
+    def far_end_lost(self) -> None:
+        if self._proxies.half_open:
+            self._proxies.silence(self._transport)
+        else:
+            self.abort()
 
     def pause(self) -> None:
         self._transport.pause_reading()
@@ -244,7 +272,7 @@ class FarEnd(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
-        self._near.abort()
+        self._near.far_end_lost()
 
     def pause_writing(self) -> None:
         self._near.pause()

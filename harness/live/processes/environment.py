@@ -28,7 +28,7 @@ from harness.live.settings import latency
 from harness.live.third_party.points import Points
 from harness.live.third_party.versions import check_directories
 from harness.planning.environment import Environment
-from harness.planning.run_options import TRACE_FILES, WRITE_BACK_S
+from harness.planning.run_options import HALF_OPEN, TRACE_FILES, WRITE_BACK_S
 from harness.planning.subject import Subject
 from harness.planning.support import Support
 from nemeses.crash_points import PointPort
@@ -78,7 +78,11 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     points = Points() if support(subject).provides(subject, PointPort) else None
     builds = builds_of(spec, folder) if spec.bin is None else {}
     reaper = Reaper()
-    proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
+    proxies = (
+        LinkProxies(spec.node_names(), streams, half_open=HALF_OPEN.of(spec))
+        if spec.transport == "tcp"
+        else None
+    )
     secret = secret_of(streams)
 
     def member(name: str) -> Member:

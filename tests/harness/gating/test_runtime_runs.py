@@ -1,16 +1,22 @@
 """The runs that a change to the runtime always gets."""
 
 import asyncio
+import shutil
+import sys
 from unittest.mock import AsyncMock
 
 import pytest
+from msgspec.structs import replace
 
 from harness.gating.real.runtime_runs import runtime_runs
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.large_values import with_large_values
+from harness.running.run import execute
+from harness.storage.provenance import PACKAGES
 from nodes.request_limits import BYTES_MAX, rejection
+from splitbrain_loader.names import ROOT
 
 
 def runs_of(system="raft", workload="register"):
@@ -71,3 +77,24 @@ def test_the_largest_request_nearly_fills_the_limit():
     assert rejection("c1", body) is None
     assert len(body["from"] + body["to"]) > 0.9 * BYTES_MAX
     assert body["from"][-1000:] != body["to"][-1000:]
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(sys.platform != "linux", reason="needs IP_MINTTL")
+@pytest.mark.parametrize(
+    ("file", "old", "new", "verdict"),
+    [
+        ("incoming.py", "", "", "valid"),
+        ("incoming.py", "older.abort()", "self._inbound.links[src] = older; return self.abort()", "invalid"),
+        ("outgoing.py", "give_up_unacknowledged(wire)", "pass", "invalid"),
+    ],
+    ids=["correct", "receiver-keeps-it", "sender-keeps-it"],
+)
+def test_a_node_must_give_up_a_half_open_connection(tmp_path, file, old, new, verdict):
+    tree = tmp_path / "tree"
+    for package in PACKAGES:
+        shutil.copytree(ROOT / package, tree / package)
+    source = tree / "nodes/tcp" / file
+    source.write_text(source.read_text().replace(old, new))
+    spec = replace(runs_of()["half-open-connections"], version=str(tree))
+    assert execute(spec, tmp_path / "run").verdict == verdict

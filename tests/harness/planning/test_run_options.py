@@ -38,6 +38,7 @@ VALUES = {
     "init_timeout_s": 60,
     "write_back_s": 30,
     "count_syncs": True,
+    "half_open": True,
     "trace_files": True,
     "base_image": "debian",
     "image": "redis",
