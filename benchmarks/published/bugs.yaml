@@ -151,6 +151,11 @@ pysyncobj-0.3.15:
   symptoms: ["set-full:lost", "convergence:*", "linearizability:*"]
   buggy: {install: {pip: [pysyncobj==0.3.15]}}
   fixed: {install: {pip: [pysyncobj==0.3.16]}}
+  known:
+  - defect: the journal is not synced before a write is acknowledged
+    fault: "*power-loss*"
+    signs: ["set-full:lost", "convergence:*", "linearizability:*", "catch-up:never-ready"]
+    errors: ["*"]  # a damaged journal raises various exceptions
 
 kuzu-0.11.1:
   bug: Recovery leaves a torn record in the log, so the next recovery loses the transactions that were committed after it
