@@ -85,7 +85,19 @@ def compiled_clone(checkout: Path) -> Iterator[Path]:
     """Yield a clone of a checkout's last commit, with its machine code and with bytecode."""
     with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
         clone = Path(name) / "clone"
-        subprocess.run(["git", "clone", "--quiet", "--shared", str(checkout), str(clone)], check=True)
+        subprocess.run(
+            [
+                "git",
+                "-c",
+                "advice.detachedHead=false",
+                "clone",
+                "--quiet",
+                "--shared",
+                str(checkout),
+                str(clone),
+            ],
+            check=True,
+        )
         for compiled in (*checkout.glob("harness/compiled-*/*.so"), *checkout.glob("checkers/kernels/*.so")):
             (clone / compiled.relative_to(checkout)).parent.mkdir(exist_ok=True)
             shutil.copy(compiled, clone / compiled.relative_to(checkout))

@@ -62,7 +62,7 @@ def gate_page(directory):
 
 @pytest.mark.parametrize(
     ("write", "reason"),
-    [(campaign_page, ("Failed", "invalid runs: 1")), (gate_page, ("cannot", "stale read"))],
+    [(campaign_page, ("Failed", "invalid runs: 1")), (gate_page, ("Failed", "stale read"))],
 )
 @pytest.mark.parametrize(("width", "dark"), [(1366, False), (390, True)])
 def test_the_page_fits_and_leads_with_its_reason(page, tmp_path, write, reason, width, dark):
