@@ -44,4 +44,4 @@ runs:
         - {config: {strategy: raft, delays: true}, eventually_s: 45, settling_s: 3}
         - {config: {strategy: hybrid, delays: true}, eventually_s: 45, settling_s: 3}
     seeds: [1, 2]
-gate: {invalid: 0, unknown: 0}
+criteria: {invalid: 0, unknown: 0}

@@ -87,10 +87,17 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     keep: Keep = "failing"
     baseline: bool = True
     gate: Gate = Gate()
+    """The pass criteria. A file has them under ``criteria``, or under ``gate``, their only key up to 0.7.0."""
     limits: Limits = Limits()
     clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] = 1
     """how many runs on real clusters execute at once"""
     runs: list[Group] | None = None
+
+
+class _Criteria(msgspec.Struct):
+    """The key ``criteria`` of a campaign file, which is decoded by itself so that errors name it."""
+
+    criteria: Gate
 
 
 class Overrides(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,12 +131,14 @@ class Planned(msgspec.Struct, frozen=True):
     recipe: str = ""
 
 
+_TOP_KEYS = (*Campaign.__struct_fields__, "criteria")
 _SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)
 _DEFAULTS = msgspec.structs.asdict(RunSpec())
 
 _KNOWN: dict[str, tuple[str, ...]] = {
-    "": Campaign.__struct_fields__,
+    "": _TOP_KEYS,
     "runs": Group.__struct_fields__,
+    "criteria": Gate.__struct_fields__,
     "gate": Gate.__struct_fields__,
     "seeds": Seeds.__struct_fields__,
     "defaults": _SPEC_FIELDS,
@@ -143,8 +152,8 @@ _KNOWN: dict[str, tuple[str, ...]] = {
 }
 _PLACES = {
     "under `defaults`, or a list of alternatives under `matrix`": _SPEC_FIELDS,
-    "at the top level": Campaign.__struct_fields__,
-    "under `gate`": Gate.__struct_fields__,
+    "at the top level": _TOP_KEYS,
+    "under `criteria`": Gate.__struct_fields__,
 }
 
 
@@ -165,25 +174,31 @@ def load(path: Path) -> Campaign:
         path = ready()[path.name]
     data = load_yaml(path, "a campaign file")
     if not isinstance(data, dict):
-        raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `gate`")
+        raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `criteria`")
     if "name" not in data:
         raise UsageError(f"{path}: `name` is missing; every campaign needs a name")
-    if isinstance(gate := data.get("gate"), dict) and "min_bite" in gate:  # its name up to 0.4.0
+    if "criteria" in data and "gate" in data:
+        raise UsageError(f"{path}: `gate` is the old name of `criteria`; give only one")
+    key = "gate" if "gate" in data else "criteria"
+    if isinstance(gate := data.get(key), dict) and "min_bite" in gate:  # its name up to 0.4.0
         if "min_effective" in gate:
-            raise UsageError(f"{path}: gate: `min_bite` is the old name of `min_effective`; give only one")
+            raise UsageError(f"{path}: {key}: `min_bite` is the old name of `min_effective`; give only one")
         gate["min_effective"] = gate.pop("min_bite")
     _check_places(data, path)
-    content = decode(data, Campaign, str(path), _known)
+    others = {name: value for name, value in data.items() if name != "criteria"}
+    content = decode(others, Campaign, str(path), _known)
+    if "criteria" in data:
+        content.gate = decode(data, _Criteria, str(path), _known).criteria
     for family in content.gate.min_effective if isinstance(content.gate.min_effective, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):
             hint = nearest(nemeses.SYNONYMS.get(family, family).partition(":")[0], nemeses.names())
-            raise UsageError(f"{path}: gate.min_effective: unknown nemesis {family!r}{hint}")
+            raise UsageError(f"{path}: {key}.min_effective: unknown nemesis {family!r}{hint}")
     return content
 
 
 def _check_places(data: dict[Any, Any], path: Path) -> None:
     """Raise UsageError for a key of the campaign or of a group that belongs elsewhere."""
-    check_keys(data, Campaign.__struct_fields__, _PLACES, str(path))
+    check_keys(data, _TOP_KEYS, _PLACES, str(path))
     groups = data.get("runs")
     if isinstance(groups, int):
         raise UsageError(f"{path}: runs: expected a list, got an integer; for a number of runs, use `seeds`")

@@ -19,7 +19,7 @@ OTHER_NAMES = {
     "interval": ("nemesis_interval", "fault_interval"),
     "liars": ("byzantine", "byzantine_nodes"),
     "seeds": ("seed", "repeat", "repeats", "iterations", "test_count"),
-    "gate": ("criteria", "pass_criteria", "thresholds"),
+    "criteria": ("pass_criteria", "thresholds"),
     "signs": ("anomalies",),
 }
 _MEANT = {other: key for key, others in OTHER_NAMES.items() for other in others}

@@ -115,7 +115,7 @@ defaults:
   quiet: 1
 seeds: {start: 1, count: 5}
 baseline: false
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed node fail
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed node fail
 """
 
 INSTALLED = "./splitbrain/splitbrain-0.8.0-py3-none-any.whl"

@@ -13,4 +13,4 @@ matrix:
 seeds: {start: 1, count: 100}
 baseline: false
 # a run is unknown if no compare-and-set succeeded, or if every Byzantine fault hit a node that was down
-gate: {invalid: 0, unknown: 40, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 40, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -25,4 +25,4 @@ runs:
         - [byzantine, link]
         - ["byzantine:twin", "byzantine:amnesia", kill]
         - ["byzantine:forge", clock]
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

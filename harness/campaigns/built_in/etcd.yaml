@@ -31,4 +31,4 @@ runs:
     matrix:
       workload: [register, txn-list-append]
     seeds: {start: 1, count: 1}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.1, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.1, min_effective: 0.5}

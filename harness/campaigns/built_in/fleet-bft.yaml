@@ -22,4 +22,4 @@ runs:
     defaults: {time_limit: 15, interval: 2}
     matrix: {env: [process, docker], nemesis: *lies}
     seeds: {start: 1, count: 1}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

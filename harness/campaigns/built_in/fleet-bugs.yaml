@@ -34,4 +34,4 @@ runs:
   - {name: sound-doubled, defaults: *doubled, matrix: {}, seeds: *few}
   - {name: sound-false-times, defaults: *false-times, matrix: {}, seeds: *few}
   - {name: sound-false-replies, defaults: *false-replies, matrix: {}, seeds: *few}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -32,4 +32,4 @@ runs:
   - name: containers
     defaults: {<<: *real, env: docker}
     seeds: {start: 1, count: 4}
-gate: {invalid: 0, unknown: 0}
+criteria: {invalid: 0, unknown: 0}

@@ -122,4 +122,4 @@ runs:
     defaults: {nemesis: ["disk:lost", partition], interval: 3}
     matrix: {workload: [g-set, or-set, lww-register]}
     seeds: *few
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -17,4 +17,4 @@ runs:
   - {name: lww-register, defaults: {workload: lww-register}, seeds: {start: 5001, count: 143}}
   - {name: membership, defaults: {workload: membership}, seeds: {start: 6001, count: 143}}
 baseline: false
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

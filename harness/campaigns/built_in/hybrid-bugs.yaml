@@ -40,4 +40,4 @@ runs:
   - {name: sound-rumours, defaults: *rumours, matrix: {}, seeds: *few}
   - {name: sound-deaths, defaults: *deaths, matrix: {}, seeds: *few}
   - {name: sound-hung-disks, defaults: *hung-disks, matrix: {}, seeds: *few}
-gate: {invalid: 0, unknown: 0, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_effective: 0.5}

@@ -76,4 +76,4 @@ runs:
     defaults: *reads
     seeds: {count: 1}
     matrix: {}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3}

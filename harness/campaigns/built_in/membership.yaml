@@ -16,4 +16,4 @@ runs:
       nemesis: [[membership], [membership, kill], [membership, partition], [membership, power-loss, pause], [membership, link, clock]]
     seeds: {start: 1, count: 10}
 baseline: false
-gate: {invalid: 0, unknown: 40, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 40, min_effective: 0.5}

@@ -24,4 +24,4 @@ runs:
     matrix:
       nemesis: [["power-loss:all"], [partition], [kill, pause]]
     seeds: {start: 1, count: 3}
-gate: {invalid: 0, unknown: 0, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_effective: 0.5}

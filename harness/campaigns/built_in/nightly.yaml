@@ -29,4 +29,4 @@ runs:
       workload: [register, txn-list-append]
       nemesis: [[partition], [kill, pause], [link]]
     seeds: {start: 1, count: 3}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

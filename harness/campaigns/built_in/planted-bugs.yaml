@@ -174,4 +174,4 @@ runs:
     defaults: *absences
     matrix: {}
     seeds: {start: 1, count: 100}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -47,4 +47,4 @@ runs:
       options: {config: {appendfsync: "no"}}
     matrix: {}
     seeds: {start: 1, count: 3}
-gate: {invalid: 0, unknown: 0, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_effective: 0.5}

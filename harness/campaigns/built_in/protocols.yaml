@@ -51,4 +51,4 @@ runs:
     expect: invalid
     signs: ["bft-agreement:fork"]
     defaults: {system: bft, nodes: 4, time_limit: 8, faults: [{<<: *equivocation, target: [n1, n2]}]}
-gate: {invalid: 0, unknown: 0, identify_byzantine: true}
+criteria: {invalid: 0, unknown: 0, identify_byzantine: true}

@@ -14,4 +14,4 @@ runs:
     matrix:
       nemesis: [[partition], [kill, pause]]
     seeds: {start: 1, count: 2}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -27,4 +27,4 @@ runs:
     defaults: {nemesis: ["partition:isolated-leader"], interval: 8, time_limit: 20, workload: g-set}
     matrix: {}
     seeds: {start: 2, count: 3}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.2}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.2}

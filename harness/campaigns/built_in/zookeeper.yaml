@@ -29,4 +29,4 @@ runs:
     defaults: {time_limit: 14, nemesis: [partition, kill, pause], interval: 7}
     matrix: {}
     seeds: {start: 1, count: 1}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.1, min_effective: 0.5}
+criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.1, min_effective: 0.5}

@@ -39,13 +39,26 @@ baseline: false
         ("protocols: [raft, bft]", ["`system`", "matrix"]),
         ("runs: [{time-limit: 3}]", ["runs[0]", "time_limit", "defaults"]),
         ("defaults: {seeds: 3}", ["top level"]),
-        ("max_recovery_s: 3", ["`gate`"]),
+        ("max_recovery_s: 3", ["`criteria`"]),
+        ("thresholds: {invalid: 1}", ["'criteria'"]),
+        ("critera: {invalid: 1}", ["'criteria'"]),
+        ("criteria: {invlid: 1}", ["criteria:", "'invalid'"]),
+        ("criteria: {invalid: none}", ["criteria.invalid"]),
+        ("criteria: {min_effective: {kil: 1}}", ["criteria.min_effective"]),
+        ("criteria: {}\ngate: {}", ["`gate`", "`criteria`"]),
         ("runs: 10", ["seeds"]),
     ],
 )
 def test_a_first_guess_is_pointed_to_the_right_key(call, text, hint):
     Path("c.yaml").write_text(f"name: c\n{text}\n")
     refused(call("run", "c.yaml"), *hint)
+
+
+@pytest.mark.parametrize("key", ["criteria", "gate"])
+def test_the_pass_criteria_have_two_names(tmp_path, key):
+    path = tmp_path / "c.yaml"
+    path.write_text(f"name: c\n{key}: {{max_recovery_s: 3}}\n")
+    assert load(path).gate.max_recovery_s == 3
 
 
 def test_the_first_example_of_the_manual_can_be_copied(tmp_path):
