@@ -15,9 +15,10 @@ from tests.sample_size import sized
 
 
 @pytest.mark.nightly_except("reports.md")
-@pytest.mark.parametrize("page", ["concepts.md", "reports.md"])
+@pytest.mark.parametrize("page", ["concepts.md", "hunting.md", "liveness.md", "reports.md"])
 def test_the_first_command(tmp_path, page, call):
     """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""
+    pages.write(page, tmp_path)
     assert pages.follow(page, tmp_path, sized(call, None)) == 1
 
 
