@@ -11,7 +11,7 @@ from contextvars import ContextVar
 from typing import NamedTuple
 
 REQUIREMENT = " (a requirement of the protocol)"
-CHOICE = " (a choice of this design)"
+CHOICE = " (a requirement of this implementation)"
 """how the messages of the two kinds of rules end"""
 DEPARTED, UNCHECKED = "design-choice", "unchecked-rule"
 """the kinds of warnings"""

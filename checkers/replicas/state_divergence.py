@@ -100,14 +100,14 @@ class StateDivergence(Stepwise):
     def _diverged(self, index: int, known: TraceEvent, event: TraceEvent) -> None:
         node, other = event.node, known.node
         since = self._agreed.get(node, 0)
-        whose = f"the state of {other}" if other != node else "its own state before a restart"
+        whose = f"that of {other}" if other != node else "its own before a restart"
         agreed = f"The states last agreed at index {since}" if since else "No earlier index was compared"
         details, identities = self._between(since + 1, index, node, other)
         self._report(
             self.name,
             [],
             [known.index, event.index],
-            f"after applying index {index}, the state of {node} was {event.data['state']} (reported at "
+            f"after applying index {index}, the state digest of {node} was {event.data['state']} (reported at "
             f"{seconds(event.time)}), but {whose} was {known.data['state']} (reported at "
             f"{seconds(known.time)}). {agreed}{details}",
             index=index,

@@ -13,6 +13,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.cause import exceeds_tolerance
 from harness.diagnosis.console import missed_targets
+from harness.diagnosis.extent import without_cases
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import Headline, headline
@@ -59,7 +60,7 @@ def brief(directory: Path, room: Room) -> Brief:
         caveats.append(summary.byzantine)
     if summary.assumption:
         caveats.append(summary.assumption)
-    return Brief(summary.title, _proof(summary, room, caveats), caveats)
+    return Brief(without_cases(summary.title), _proof(summary, room, caveats), caveats)
 
 
 def _proof(summary: Headline, room: Room, caveats: Sequence[str]) -> list[str]:
@@ -73,7 +74,7 @@ def _proof(summary: Headline, room: Room, caveats: Sequence[str]) -> list[str]:
     }
     for whole in (*(f"{label}: {text}" for label, text in rows.items() if text), *summary.facts):
         for text in (whole, _first_sentence(whole)):
-            if room.holds([summary.title, *caveats, *lines, text]):
+            if room.holds([without_cases(summary.title), *caveats, *lines, text]):
                 lines.append(text)
                 break
     return lines

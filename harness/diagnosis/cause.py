@@ -92,8 +92,11 @@ def _absence(experiments: Experiments, tested: Sequence[str]) -> str:
     if len(tested) > 1:
         return f"with each type removed in turn, this anomaly did not recur in at least {counted} each"
     outcome = f"without them, this anomaly did not recur in {counted}"
-    others = sum(replay.outcome == "other failure" for replay in replays)
-    return f"{outcome} ({others} had other anomalies)" if others else outcome
+    others = [replay.other.rpartition(":")[2] for replay in replays if replay.outcome == "other failure"]
+    if not others:
+        return outcome
+    names = " or ".join(f"`{name}`" for name in dict.fromkeys(others)) if all(others) else "other anomalies"
+    return f"{outcome} ({len(others)} had {names})"
 
 
 def _other_seed(experiments: Experiments) -> str:

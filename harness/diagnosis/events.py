@@ -32,6 +32,8 @@ class Event(msgspec.Struct, frozen=True):
     text: str
     link: str
     node: str = ""
+    is_receipt: bool = False
+    """whether ``time`` is when a client received a successful response of ``node``"""
 
 
 def at_moment(time: int, text: str, node: str = "", **selected: int) -> Event:
@@ -45,7 +47,7 @@ def at_moment(time: int, text: str, node: str = "", **selected: int) -> Event:
 def at_operation(operation: Operation, text: str) -> Event:
     """Return an event at the response to an operation, or at its invocation if the outcome is unknown."""
     time = operation.invoke.time if operation.stop is None else operation.stop
-    return Event(time, text, f"#op={operation.invoke.index}", responding_node(operation))
+    return Event(time, text, f"#op={operation.invoke.index}", responding_node(operation), is_ok(operation))
 
 
 def at_invocation(operation: Operation, name: str) -> Event:
@@ -151,7 +153,7 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     ):  # the clause says what kind of fault it was
         parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
     if fault.lost_writes:
-        parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")
+        parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced writes")
     elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:
         parts.append(f"{prose.listing(fault.crashed)} went down during this fault")
     return at_moment(start, "; ".join(parts), fault=fault.number)

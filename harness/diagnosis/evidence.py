@@ -20,6 +20,7 @@ from harness.diagnosis.events import (
     of_trace,
     on_node,
     operation_words,
+    request_words,
     transaction_words,
 )
 from harness.diagnosis.findings import Findings
@@ -78,11 +79,24 @@ def _of_operations(case: Case, worst: Incident) -> Proof:
     for operation in sorted(shown, key=end_time):
         is_of_set = element is not None and is_read_of_set(operation)
         text = _membership(operation, element) if is_of_set else operation_words(operation)
+        text = _listing(operation, worst.key) or text
         if case.is_timed and operation.stop is not None and _overlaps(operation, shown):
             text += f" (sent at {prose.seconds(operation.invoke.time)} s)"
         events.append(at_operation(operation, text))
     is_unordered = worst.declaration.evidence is Evidence.NO_ORDER
     return Proof(events, [], _order(case, worst) if is_unordered else worst.quote)
+
+
+def _listing(operation: Operation, name: str) -> str:
+    """Say what a listing of tasks showed of the task ``name``; "" for any other operation."""
+    tasks = operation.complete.value if operation.complete and is_ok(operation) else None
+    if operation.invoke.f != "tasks" or not name or not isinstance(tasks, list):
+        return ""
+    listed = f"{request_words(operation)}{on_node(operation)} returned {prose.count(len(tasks), 'task')}"
+    for task in tasks:
+        if isinstance(task, dict) and prose.plain(task.get("name")) == name:
+            return f"{listed}, including {prose.plain(task)}"
+    return f"{listed}, but not {name}"
 
 
 def _overlaps(operation: Operation, others: Sequence[Operation]) -> bool:
@@ -215,7 +229,8 @@ def _of_trace(worst: Incident) -> Proof:
         step = cited[0]
         text = f"{invariant_words(str(step.data.get('name')))} failed after a step of {step.node}"
         return Proof([at_moment(step.time, text, step.node, event=step.index)], requests, "")
-    end = [at_moment(worst.stop, "the violation lasted at least until this time")] if worst.is_lasting else []
+    lasted = f"this violation still lasted: {worst.meaning or worst.type}"
+    end = [at_moment(worst.stop, lasted)] if worst.is_lasting else []
     return Proof([of_trace(event) for event in essential], [*end, *requests], details)
 
 

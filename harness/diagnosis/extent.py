@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 
 from checkers.declarations import Evidence, Extent
@@ -80,6 +81,12 @@ def _with_count(incident: Incident, lead: str, count: int) -> str:
     is_total = count < KEPT_MAX or incident.result.coverage.keys() & {"by_type", "anomalies"}
     cases = f"{count:,} cases" if is_total else f"at least {count:,} cases"
     return f"{lead[:-1]}; {cases})" if lead.endswith(")") else f"{lead} ({cases})"
+
+
+def without_cases(title: str) -> str:
+    """Remove the number of cases, which misleads without their list: one request may count once on each replica."""
+    cases = r"(?:at least )?[\d,]+ cases"
+    return re.sub(rf" \({cases}\)(?=\.$)|; {cases}(?=\)\.$)", "", title)
 
 
 def _describe_loss(case: Case, incident: Incident) -> str:

@@ -66,6 +66,8 @@ def deed(op: Op) -> str:
         return cut(checkers.requests.deed(op), 100) if is_pair else "the cas"
     if op.f == "commit" and (committed := offsets(op.value)):
         return f"the commit of {committed}"
+    if op.f == "tasks":
+        return f"the listing of tasks {plain(op.value)}" if op.value else "the listing of tasks"
     if op.f == "committed":
         return "the read of committed offsets"
     if isinstance(op.value, list | dict):

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from checkers.faults import EXECUTION
 from checkers.record import TraceEvent
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
@@ -80,11 +81,20 @@ def story(case: Case, found: Findings) -> Story:
     # Within an instant, the faults come first, then the context, and then the evidence.
     ordered = sorted(chosen, key=lambda event: (event.time, event not in faults, event in essential))
     return Story(
-        [msgspec.structs.replace(one, text=prose.sentence(one.text, case.nodes)) for one in ordered],
+        [msgspec.structs.replace(one, text=prose.sentence(_text(one, found), case.nodes)) for one in ordered],
         sum(event in faults for event in chosen),
         details,
         unlisted,
     )
+
+
+def _text(event: Event, found: Findings) -> str:
+    """Return an event's text, and say whose time it has if a node seems to respond while it is down or paused."""
+    during = [fault for fault in found.blamed if fault.active(event.time, event.time)]
+    stopped = [node for one in during for node in (one.targets if EXECUTION in one.takes else one.crashed)]
+    if event.is_receipt and event.node in stopped:
+        return f"{event.text} (time of receipt)"
+    return event.text
 
 
 def _without_repeated_crashes(chosen: Sequence[Event], found: Findings) -> list[Event]:

@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from checkers.faults import faults
 from checkers.history import read
@@ -14,12 +15,21 @@ from checkers.operations import operations
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.leads import Lead
 from harness.campaigns.side_by_side import is_timing
+from harness.diagnosis.severity import worst_first
 from harness.planning.plan import looked_up
 from harness.planning.spec import SECOND, RunSpec
 from harness.storage.store import slug
 
 GROUP = "preparation"
 """the group of these runs in the journal, and the directory of the evidence"""
+NOT_TRIED = "the hunt ended before a run could check it"
+
+
+class _Kind(NamedTuple):
+    """What the anomalies of two leads share if they are the same failure."""
+
+    sign: str
+    invariant: str | None
 
 
 class Retries:
@@ -32,6 +42,7 @@ class Retries:
         self._abandoned: set[int] = set()
         self._open: dict[str, str] = {}
         """the leads that no run has confirmed or cleared, each with the reason"""
+        self._confirmed: set[_Kind] = set()
 
     def add(self, leads: Iterable[Lead], folder: Path) -> list[str]:
         """Store leads in the hunt's ``folder`` and queue them. Describe those that old data cannot explain."""
@@ -41,7 +52,7 @@ class Retries:
             lead.store(folder / place)
             self._leads[place] = lead
             self._waiting.append(place)
-            self._open[place] = "the hunt ended before a run could check it; allow more --minutes"
+            self._open[place] = NOT_TRIED
             if not lead.had_old_data:
                 lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
         return lines
@@ -79,6 +90,8 @@ class Retries:
         """Note the outcome of a run, if it is a retry."""
         if (place := self._running.pop(entry.number, None)) is None:
             return
+        if entry.verdict == "invalid":
+            self._confirmed |= {kind for kind in _kinds(self._leads[place]) if kind.sign in entry.anomalies}
         if (
             entry.verdict == "invalid"
             or recovered
@@ -90,9 +103,25 @@ class Retries:
         else:
             self._open[place] = f"{entry.folder} could not check it"
 
-    def unconfirmed(self) -> list[str]:
-        """Describe the failures that the hunt saw, but could neither confirm nor clear."""
-        return [f"{self._leads[place].why} (see {place}); {reason}" for place, reason in self._open.items()]
+    def unconfirmed(self, remedy: str) -> list[str]:
+        """Describe the failures that the hunt saw, but could neither confirm nor clear.
+
+        A lead that was not tried is left out if the retries of others confirmed all its anomalies.
+        """
+        lines = []
+        for place, reason in self._open.items():
+            line = f"{self._leads[place].why} (see {place}); {reason}"
+            kinds = _kinds(self._leads[place])
+            if reason != NOT_TRIED:
+                lines.append(line)
+            elif not kinds or kinds - self._confirmed:
+                lines.append(f"{line}; {remedy}")
+        return lines
+
+
+def _kinds(lead: Lead) -> set[_Kind]:
+    found = worst_first(lead.results)
+    return {_Kind(f"{result.checker}:{anomaly.type}", anomaly.facts.invariant) for result, anomaly in found}
 
 
 def is_only_late(entry: Entry) -> bool:

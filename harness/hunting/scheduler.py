@@ -224,7 +224,8 @@ class Scheduler(WorkSource, ABC):
         """A hunt passes if no run is invalid or awaits confirmation, and at most half are unknown."""
         tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.skipped
-        tried.unconfirmed = self.retries.unconfirmed()
+        is_stopped = self._bounds.first and any(run.verdict == "invalid" for run in runs)
+        tried.unconfirmed = self.retries.unconfirmed("omit --first" if is_stopped else "allow more --minutes")
         tried.unconfirmed += [f"{run.why} (see {run.folder})" for run in runs if run.undecided == "starved"]
         # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
         tried.unconfirmed += [

@@ -26,7 +26,7 @@ from harness.planning.spec import RunSpec
 from harness.running.replay import SCHEDULE_FILE, in_original_directory, load_spec
 from harness.running.run import Recording
 from harness.storage import run_reader
-from harness.storage.experiments import Experiments, Outcome, Replay, read_experiments, write_experiments
+from harness.storage.experiments import Experiments, Replay, read_experiments, write_experiments
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.fault import Fault, Trigger
 from nemeses.schedule import Schedule
@@ -81,8 +81,8 @@ def experiment(directory: Path) -> bool:
             if time.process_time() >= until:
                 break
             seed = spec.seed + offset
-            outcome = _replay(replace(spec, seed=seed), schedule, kept, experiments.sign)
-            experiments.replays.append(Replay(kept, seed, outcome))
+            replay = _replay(replace(spec, seed=seed), schedule, kept, experiments.sign)
+            experiments.replays.append(replay)
     if experiments.replays:
         write_experiments(directory, experiments)
     return bool(experiments.replays)
@@ -98,15 +98,17 @@ def _trials(experiments: Experiments) -> Iterator[tuple[list[str], int]]:
             yield [name for name in experiments.remaining if name != removed], offset
 
 
-def _replay(spec: RunSpec, schedule: Schedule, kept: Collection[str], sign: str) -> Outcome:
+def _replay(spec: RunSpec, schedule: Schedule, kept: list[str], sign: str) -> Replay:
     planned = make_plan(spec, schedule)
     planned.schedule = Schedule(faults=[_unless_removed(fault, kept) for fault in planned.schedule.faults])
     recording = Recording(planned, None)
     recording.make(None)
     shown = signs(recording.results())
     if sign in shown:
-        return "same failure"
-    return "other failure" if shown else "no failure"
+        return Replay(kept, spec.seed, "same failure")
+    if shown:
+        return Replay(kept, spec.seed, "other failure", shown[0])
+    return Replay(kept, spec.seed, "no failure")
 
 
 def _unless_removed(fault: Fault, kept: Collection[str]) -> Fault:

@@ -20,6 +20,8 @@ class Replay(msgspec.Struct, frozen=True):
     kept: list[str]
     seed: int
     outcome: Outcome
+    other: str = ""
+    """the worst anomaly of an ``other failure``, as ``checker:type``; earlier releases did not record it"""
 
 
 class Experiments(msgspec.Struct, kw_only=True):

@@ -58,6 +58,7 @@ def test_another_choice_warns_in_a_subclass_and_fails_in_our_core(monkeypatch):
     assert (result.verdict, [one.type for one in result.tolerated]) == ("valid", [DEPARTED])
     monkeypatch.setattr(Raft, "_on_election_timeout", Reluctant._on_election_timeout)
     assert checked("raft").why.endswith(CHOICE)
+    assert "choice" not in CHOICE, "a failure must not read as if it were intended"
 
 
 def test_requirements_are_still_checked_after_a_warning(monkeypatch):

@@ -45,6 +45,10 @@ Claim = tuple[str, int, str | None, int]
 """what a statement says at its height: (kind, round, value, valid round)"""
 
 
+def _valid_round(number: int) -> str:
+    return "no valid round" if number == NO_ROUND else f"valid round {number}"
+
+
 def _claim(said: Statement | Certificate) -> Claim:
     return said.kind, said.round, said.value, said.valid_round
 
@@ -146,7 +150,8 @@ class _Process:
         )
         assert len(signers) >= self.quorum, (
             f"the node acted as if it had a quorum of {self.quorum}, but had received only {len(signers)} "
-            f"matching votes from the signers of its certificate ({name_of(proof)}, valid round {proof.valid_round})"
+            "matching votes from the signers of its certificate "
+            f"({name_of(proof)} with {_valid_round(proof.valid_round)})"
         )
 
     def _speak(self, said: Statement) -> None:
@@ -171,7 +176,7 @@ class _Process:
             proposer = self.members[(said.height + said.round) % len(self.members)]
             proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
             assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
-                f"the node signed a {name_of(said)} with valid round {said.valid_round}, but "
+                f"the node signed a {name_of(said)} with {_valid_round(said.valid_round)}, but "
                 + ("was not" if said.kind == PROPOSAL else "had no such proposal from")
                 + f" that round's proposer, {proposer}"
             )
@@ -179,7 +184,7 @@ class _Process:
             if is_locked_value and said.valid_round < at.locked_round:  # lines 23 and 29 allow it
                 departs(f"the node signed a {name_of(said)} without citing the round in which it was locked")
             assert is_locked_value or said.valid_round >= at.locked_round, (
-                f"the node signed a {name_of(said)} with valid round {said.valid_round}, although it was "
+                f"the node signed a {name_of(said)} with {_valid_round(said.valid_round)}, although it was "
                 f"locked in the later round {at.locked_round}"
             )
             assert said.valid_round == NO_ROUND or any(
@@ -252,7 +257,7 @@ class _Process:
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
                 f"the node's tally showed a quorum ({name_of(said)}), but the node was still at that height, "
-                f"with valid round {state[3]}"
+                f"with {_valid_round(state[3])}"
             )
         if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
             to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6

@@ -29,9 +29,13 @@ def committed(node: Node, first: int) -> None:
             msg_id, time = executed[client]
             seen = [sessions.has_seen(client, msg_id + step) for step in (-1, 0, 1)]
             if seen != [True, True, False] or sessions[client][2] != time:
+                session = sessions.get(client)
+                kept = f"had #{session[0]} (log time {session[2]} ms)" if session else "was missing"
+                if session and (session[0], session[2]) == (msg_id, time):
+                    kept = "misjudged which requests were duplicates"
                 why = (
-                    f"by the log, {client}:{msg_id} was executed at {time} ms as its client's last request, but "
-                    f"{core.id}'s session said otherwise"
+                    f"by the log, request {client}:{msg_id} (log time {time} ms) was that client's last, but "
+                    f"{core.id}'s session {kept}"
                 )
                 raise ViolationError("SessionKept", why)
 

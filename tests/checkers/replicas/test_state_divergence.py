@@ -41,7 +41,7 @@ def test_the_first_index_the_nodes_and_the_entries_are_named() -> None:
     ]
     told = [apply("n0", 2, 7), apply("n1", 2, 7), apply("n0", 3, 8), apply("n1", 3, 9), apply("n1", 4, 9)]
     (anomaly,) = judge(StateDivergence(), *logs, *told, apply("n0", 4, 10), ops=ops).anomalies[:1]
-    assert mentions(anomaly.explanation, "index 3", "n1 was 9", "n0 was 8", "index 2", "c2:1")
+    assert mentions(anomaly.explanation, "digest", "index 3", "n1 was 9", "n0 was 8", "index 2", "c2:1")
     assert (anomaly.trace_indexes, anomaly.op_indexes) == ([4, 5], [0, 1])
     assert (anomaly.data["index"], anomaly.data["nodes"]) == (3, ["n0", "n1"])
 

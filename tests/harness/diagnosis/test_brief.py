@@ -41,3 +41,12 @@ def test_several_invariants_count_as_one_further_type(tmp_path):
     told = summary(tmp_path)
     assert told.invariant is not None
     assert mentions(told.also[-1], "1 more")
+
+
+@pytest.mark.parametrize("why", ["it is odd", "it is odd (very)"])
+def test_only_the_report_counts_the_cases(tmp_path, why):
+    run = Run()
+    cited = run.does(1 * S, 2 * S, "n0", "write", 1)
+    run.write(tmp_path, invalid("mine", *[Anomaly("odd", cited, [], why)] * 3))
+    assert "3 cases" in summary(tmp_path).title
+    assert brief(tmp_path, Room(0)).reason.lower() == f"{why}."

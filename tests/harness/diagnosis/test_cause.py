@@ -137,3 +137,11 @@ def test_a_stale_read_is_not_called_a_loss(tmp_path):
     run.write(tmp_path, invalid("set-full", Anomaly("stale", added + read, data={"element": 7})))
     cause = summary(tmp_path).unlisted
     assert (mentions(cause, "read that missed"), mentions(cause, "loss")) == (True, False)
+
+
+@pytest.mark.parametrize(("stored", "named"), [({"other": "mine:even"}, "even"), ({}, "other anomalies")])
+def test_the_other_anomaly_of_a_replay_is_named_if_it_was_stored(tmp_path, stored, named):
+    replay = {"kept": [], "seed": 1, "outcome": "other failure", **stored}
+    content = {"format": 1, "sign": "mine:odd", "types": ["kill"], "replays": [replay]}
+    (tmp_path / EXPERIMENTS_FILE).write_text(json.dumps(content))
+    assert mentions(odd(two_faults(), tmp_path).cause, named)

@@ -356,3 +356,29 @@ def test_a_step_fault_has_the_name_of_its_track_and_of_its_variant(tmp_path):
     run.fault(0, 1 * S, "start", "step", targets=["n0"], detail={"shape": "crash-at"})
     run.fault(0, 2 * S, "stop", "step", targets=["n0"])
     assert mentions(story(odd(run, tmp_path)), "step:crash-at")
+
+
+@pytest.mark.parametrize(
+    ("node", "ms", "is_said"), [("n0", 3999, True), ("n1", 3999, False), ("n0", 3500, False)]
+)
+def test_a_response_of_a_node_that_is_down_is_said_to_have_the_clients_time(tmp_path, node, ms, is_said):
+    run = Run()
+    kill(run, 0, ms * MS, node)
+    assert ("receipt" in story(odd(run, tmp_path))) == is_said
+
+
+@pytest.mark.parametrize(("task", "shown"), [("t50", "but not t50"), ("t5", "including (name t5")])
+def test_a_long_listing_shows_the_task_in_question(tmp_path, task, shown):
+    run = Run()
+    cited = run.does(1 * S, 2 * S, "n0", "tasks", None, [{"name": f"t{n}"} for n in range(30)])
+    run.write(tmp_path, invalid("mine", Anomaly("odd", cited, data={"key": task})))
+    assert mentions(story(summary(tmp_path)), "listing", "30 tasks", shown)
+
+
+def test_the_end_of_a_lasting_violation_says_what_lasted(tmp_path):
+    run = Run()
+    cited = [run.event(1 * S, "n0", "role", role="leader", term=1)]
+    run.write(
+        tmp_path, invalid("mine", Anomaly("stubborn", [], cited, data={"since_ns": S, "until_ns": 3 * S}))
+    )
+    assert mentions(summary(tmp_path).events[-1].text, "lasted", "stubborn")

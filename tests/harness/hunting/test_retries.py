@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.history import Op, read
-from checkers.result import Verdict
+from checkers.result import Anomaly, Result, Verdict
 from harness.campaigns.failover_trial import Recovery, faults
 from harness.campaigns.leads import Lead
 from harness.campaigns.recovery_calibration import NO_FAILOVER_S, planned_s
@@ -148,3 +148,14 @@ def test_a_node_that_never_serves_after_a_restart_fails_the_hunt(call: Call) -> 
     [run] = Path("store/hunt-node/latest/runs").iterdir()
     assert mentions(called.out, "no-progress-after-heal", run.name, "preparation")
     assert retries._recovery_s(RunSpec(), run) is None
+
+
+@pytest.mark.parametrize(("second", "is_open"), [("durable", False), ("agreed", True)])
+def test_a_failure_that_was_just_shown_is_not_unconfirmed(
+    call: Call, monkeypatch: pytest.MonkeyPatch, second: str, is_open: bool
+) -> None:
+    anomalies = [Anomaly("invariant-violated", data={"invariant": name}) for name in ("durable", second)]
+    leads = [Lead(why="odd", spec=BASE, results=[Result("invalid", "invariants", [a])]) for a in anomalies]
+    install(monkeypatch, lambda _: "invalid", lambda _: ("invariants", "invariant-violated"))
+    code, out = hunted(call, monkeypatch, "--first", "--clusters", "1", space=replace(SPACE, leads=leads))
+    assert (code, "unconfirmed" in out, "omit --first" in out) == (1, is_open, is_open), out

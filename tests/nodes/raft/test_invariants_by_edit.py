@@ -190,3 +190,16 @@ def test_a_subclass_may_be_more_cautious(monkeypatch, script, method, override):
 
     monkeypatch.setattr(Checked, "feed", feed_subclass)
     script()
+
+
+@pytest.mark.parametrize(
+    ("function", "old", "new", "session"),
+    [
+        (Sessions.note, "reply, self.now", "reply, 777", r"had #\d+ \(log time 777 ms"),
+        (Sessions.has_seen, ">= msg_id", "== msg_id", "duplicates"),
+    ],
+)
+def test_a_wrong_session_is_shown_beside_the_log(monkeypatch, function, old, new, session):
+    edit(monkeypatch, function, old, new)
+    with pytest.raises(ViolationError, match=f"log time.*{session}"):
+        requests()
