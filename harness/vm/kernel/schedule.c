@@ -134,9 +134,26 @@ static bool manages_memory(int number)
 	       number == __NR_mprotect || number == __NR_madvise;
 }
 
+/*
+ * A sync is quick if its process has changed nothing since its last one, as it is for a clean file on a real disk.
+ * A database may sync thousands of such files when it recovers.
+ */
 static bool waits_for_disk(int number)
 {
-	return number == __NR_fsync || number == __NR_fdatasync || number == __NR_msync || number == __NR_syncfs;
+	static DECLARE_BITMAP(clean, PID_MAX_DEFAULT);
+	unsigned int process = current->tgid % PID_MAX_DEFAULT;
+
+	switch (number) {
+	case __NR_write: case __NR_writev: case __NR_pwrite64: case __NR_pwritev: case __NR_pwritev2:
+	case __NR_ftruncate: case __NR_fallocate: case __NR_copy_file_range: case __NR_sendfile:
+	case __NR_rename: case __NR_renameat: case __NR_renameat2: case __NR_unlink: case __NR_unlinkat:
+		__clear_bit(process, clean);
+		return false;
+	case __NR_fsync: case __NR_fdatasync:
+		return !__test_and_set_bit(process, clean);
+	default:
+		return number == __NR_msync || number == __NR_syncfs;
+	}
 }
 
 static void add_to_trace(u64 value)

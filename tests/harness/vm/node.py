@@ -50,6 +50,17 @@ def answer(body, journal):
     return {"type": f"{body['type']}_ok"}
 
 
+def syncs_s(data):
+    """Return how long 200 syncs take, each after writing ``data`` if there is any."""
+    with open(f"{os.environ['SPLITBRAIN_DATA']}/synced", "wb", buffering=0) as file:  # noqa: PTH123
+        began = time.monotonic()
+        for _ in range(200):
+            if data:
+                file.write(data)
+            os.fsync(file.fileno())
+        return time.monotonic() - began
+
+
 def main():
     seen = {
         "random": os.urandom(8).hex(),
@@ -57,6 +68,8 @@ def main():
         "threads": racing_order(),
         "address": id(values),
     }
+    if MODE == "sync":
+        seen |= {"clean_s": syncs_s(b""), "dirty_s": syncs_s(b"x")}
     print(json.dumps({**seen, "variables": dict(os.environ)}), file=sys.stderr, flush=True)  # noqa: T201
     with open(f"{os.environ['SPLITBRAIN_DATA']}/journal", "ab", buffering=0) as journal:  # noqa: PTH123
         for line in sys.stdin:

@@ -98,6 +98,11 @@ def test_a_rewind_reads_data_that_a_power_loss_would_affect(call: Call) -> None:
     assert (rewound.code, rewound.out.split()) == (0, ["fuseblk", "journal"])
 
 
+def test_only_a_sync_after_a_write_takes_simulated_time(call):
+    seen = logged(run(call, "--arg=sync", "--option=init_timeout_s=30"))
+    assert seen["clean_s"] < seen["dirty_s"] / 4
+
+
 def test_a_program_that_spins_has_no_verdict(call: Call, monkeypatch) -> None:
     monkeypatch.setattr(watchdog, "SPIN_S", 2.0)
     results = json.loads((run(call, "--arg=spin", code=2) / "results.json").read_text())["results"]
