@@ -29,6 +29,11 @@ policy: ContextVar[Policy | None] = ContextVar("policy", default=None)
 """The simulator sets it. Without one, nobody would see a warning, so every rule fails."""
 
 
+def labelled(why: str) -> str:
+    """Return a broken rule's message with its kind. Only ``departs`` and ``unchecked`` add that themselves."""
+    return why if CHOICE in why else why + REQUIREMENT
+
+
 def departs(why: str, error: Callable[[str], AssertionError] = AssertionError) -> None:
     """Report that a node does not follow a choice of this design."""
     __tracebackhide__ = True

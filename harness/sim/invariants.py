@@ -20,7 +20,7 @@ from harness.sim.host_view import HostView
 from harness.sim.node import SimNode
 from nodes.declarations import Declaration
 from nodes.description import System, WatchesHosts, WatchesSyncs
-from nodes.design_choices import CHOICE, REQUIREMENT, UNCHECKED, Policy, policy
+from nodes.design_choices import UNCHECKED, Policy, labelled, policy
 from nodes.invariants.declared import Step
 from nodes.kernel import Core, Now
 
@@ -153,8 +153,8 @@ class Invariants:
         self._stepwise = [other for other in self._stepwise if other is not invariant]
         if not _is_built_in(invariant):
             self._report(node, invariant, violation)
-        elif is_rule and CHOICE not in violation.why:
-            self._report(node, invariant, violation._replace(why=violation.why + REQUIREMENT))
+        elif is_rule:  # a choice raises only for our own cores
+            self._report(node, invariant, violation._replace(why=labelled(violation.why)))
         elif self._policies[node].is_strict:
             self._report(node, invariant, violation)
         else:
