@@ -117,7 +117,7 @@ def test_a_hunt_says_that_its_pass_is_unfinished(call, monkeypatch):
     side_by_side(monkeypatch)
     install(monkeypatch, lambda _: "valid")
     _, out = hunted(call, monkeypatch, "--minutes=0.01", "--clusters=1")
-    assert mentions(out.splitlines()[-1], "unfinished", "--minutes")
+    assert mentions(out.splitlines()[-2], "unfinished", "--minutes")
 
 
 def test_a_starved_sweep_is_confirmed_with_the_crashes_that_it_chose(call, monkeypatch):
