@@ -82,7 +82,7 @@ def figures(directory: Path) -> dict[str, float]:
     ]
     found = [one for run in runs for one in injected(run)]
     timed = [one for one in found if one.family != AT_POINTS]
-    variants = re.search(r"(\d+) of (\d+) variants", (directory / "summary.md").read_text())
+    variants = re.search(r"(\d+) of (\d+) variants", (directory / "gate.json").read_text())
     types = Counter(one.family for one in timed)
     return {
         "runs": len(runs),
