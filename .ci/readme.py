@@ -62,6 +62,7 @@ KNOWN: dict[str, Expected | str] = {
     r"(\.|source) \.venv/bin/activate": "the commands run in the environment that uv made",
     r"pip install( \.| PATH_TO_THE_CLONE)?": "uv does this first, in an environment without pip",
     r"make (demo|fleet-demo|gate)": Expected(),
+    r"make docs": "tests/docs/test_site.py builds the site",
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
     r"splitbrain run protocols( --env \w+)?": Expected(minutes=20),
     r"splitbrain run three\.yaml": Expected("campaign", shows="9 valid"),

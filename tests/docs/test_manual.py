@@ -81,8 +81,7 @@ def test_each_version_begins_with_a_summary_and_its_upgrade_steps():
 
 
 def test_the_readme_is_short():
-    without_outputs = re.sub(r"(?s)```(output|text)\n.*?```\n", "", pages.text("../README.md"))
-    assert len(without_outputs.splitlines()) < 125
+    assert len(pages.text("../README.md").splitlines()) < 100
 
 
 def test_the_hand_written_reference_pages_are_short():
