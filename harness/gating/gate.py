@@ -193,8 +193,8 @@ class Gate:
             answer = untested.answer(
                 changed, self._executed, required=self.require_tested, risky=[*self._risky]
             )
-            self._mutations.add_to(answer)
-            if (runs := self._mutations.rare_differences) is not None:
+            self._mutations.add_to(answer, is_reached=self._reach.is_reached)
+            if (runs := self._reach.rare_differences) is not None:
                 untested.add_barely_reached(answer, [*self._risky] if runs else self._doubtful(), runs)
             self._reach.add_to(answer, [*self._risky])
         else:
@@ -208,8 +208,7 @@ class Gate:
     def _doubtful(self) -> list[Edit]:
         """Return the edits that may differ from the base although no run did. Callers stand for new functions."""
         edited = [edit for edit in self._risky if not edit.is_new]
-        is_blind = self._mutations.has_shown_none and not self._reach.is_retimed
-        return edited if is_blind else simplifications(self.change, edited)
+        return edited if self._mutations.has_shown_none else simplifications(self.change, edited)
 
     def _ask_about(self, protocol: Affected) -> None:
         if self._has_bug:
@@ -265,8 +264,6 @@ class Gate:
             sightings = probes.triggers.sightings()
         if hunter.new is None and not hunter.aborted and self._may_pass():
             self._reach.add(protocol.name, inquiry, hunter, has_new_logic=bool(risky))
-        if risky and hunter.origins.base_is_complete and self._may_pass():
-            self._mutations.count_differences(hunter)
         if mutants_s and not (hunter.new or hunter.aborted):
             failed = self._mutations.hunt(
                 self._inquiry(protocol, NOTICED, mutants_s), hunter, targets, sightings

@@ -12,6 +12,8 @@ from harness.gating.edits import Edit
 from nemeses.phrases import count, listing
 
 LINES_MAX = 3
+RARE_SHARE = 0.03
+"""a change that differs from the base in a smaller share of the runs needs a reviewer"""
 
 
 class Reach:
@@ -20,22 +22,29 @@ class Reach:
     def __init__(self, ref: str) -> None:
         self._ref = ref
         self._is_compared = False
-        self.is_retimed = False
-        """whether many runs of a protocol differed, but only in their timing"""
+        self.is_reached = False
+        """whether a protocol's new logic made a difference in many of its runs"""
         self._differing: dict[str, int] = {}
         """protocol -> how many of its runs differed; a refactoring in which none did is left out"""
 
     def add(self, protocol: str, inquiry: Inquiry, hunter: ChangeHunter, *, has_new_logic: bool) -> None:
-        """Count the runs of a hunt that differed. If none did, look for a difference in timing."""
+        """Count the runs of a hunt that differed. If few did, look for a difference in timing."""
         if not hunter.origins.base_is_complete:
             return
         self._is_compared = True
         differing = hunter.scheduler.differing
-        if not differing:
-            differing = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
-            self.is_retimed |= differing >= DIFFERING_MIN
+        is_common = differing >= max(DIFFERING_MIN, RARE_SHARE * hunter.scheduler.runs)
+        if not is_common:
+            retimed = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
+            differing, is_common = max(differing, retimed), retimed >= DIFFERING_MIN
+        self.is_reached |= is_common and has_new_logic
         if has_new_logic or differing:
             self._differing[protocol] = differing
+
+    @property
+    def rare_differences(self) -> int | None:
+        """How many runs differed from the base, if new logic was compared and these were few or none."""
+        return sum(self._differing.values()) if self._differing and not self.is_reached else None
 
     def add_to(self, answer: Answer, risky: Sequence[Edit]) -> None:
         """Make a pass weak if few runs reached the new logic, which is in the edits ``risky``."""

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Literal
 
 from harness.gating.answers import Answer, Finding, Inquiry, Place
-from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
+from harness.gating.correctness import ChangeHunter
 from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.mutation.advice import advice
 from harness.gating.mutation.operators import quoted
@@ -24,8 +23,6 @@ START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 DETAILS_MAX = 3
 SURVIVED = 2
 """the rank of a mutant that acted differently without a failure"""
-RARE_SHARE = 0.03
-"""a change that differs from the base in a smaller share of the runs needs a reviewer"""
 
 
 def wanted_s(targets: Sequence[Target], jobs: int, hunt_s: float) -> float:
@@ -42,17 +39,6 @@ class Mutations:
         """false while the change has been compared with the base, and has always acted the same"""
         self._has_mutants = False
         self._advice = ""
-        self._differing = self._runs = 0
-
-    def count_differences(self, hunter: ChangeHunter) -> None:
-        self._differing += hunter.scheduler.differing
-        self._runs = max(self._runs, hunter.scheduler.runs)
-
-    @property
-    def rare_differences(self) -> int | None:
-        """How many runs of the change differed from the base, if these were few or none."""
-        is_rare = self._runs and self._differing < max(DIFFERING_MIN, RARE_SHARE * self._runs)
-        return self._differing if is_rare else None
 
     @property
     def has_shown_none(self) -> bool:
@@ -85,8 +71,11 @@ class Mutations:
         self._advice = self._advice or advice(space.system, {one: self.outcomes[one] for one in targets})
         return hunts.unmutated_failures
 
-    def add_to(self, answer: Answer) -> None:
-        """Complete an answer that lists the statements that never ran."""
+    def add_to(self, answer: Answer, *, is_reached: bool = False) -> None:
+        """Complete an answer that lists the statements that never ran.
+
+        If the change ``is_reached`` by many runs, only a case that never arose needs a reviewer.
+        """
         if not self.outcomes:
             why = (
                 "No mutant was tried."
@@ -99,8 +88,8 @@ class Mutations:
         answer.summary = f"{tally(self.outcomes.values())} {answer.summary}"
         if self._advice:
             answer.summary = f"{answer.summary.rstrip()} {self._advice}"
-        answer.findings = [*self._findings(), *answer.findings]
-        if 2 * states.count(State.NOT_TRIED) > len(states):
+        answer.findings = [*self._findings(is_reached=is_reached), *answer.findings]
+        if 2 * states.count(State.NOT_TRIED) > len(states) and not is_reached:
             answer.weak.append(
                 "there was no time to try whether mistakes in the changed lines would show; allow more --minutes"
             )
@@ -109,11 +98,12 @@ class Mutations:
             where = f"{Path(target.place.file).name}:{target.place.first}"
             answer.table.append([where, _described(target), self.outcomes[target].text])
 
-    def _findings(self) -> list[Finding]:
+    def _findings(self, *, is_reached: bool) -> list[Finding]:
         """Return a warning for each of the lines that most need a reviewer."""
         concerns = {target: concern for target in self.outcomes if (concern := self._concern(target))}
+        warning = {one for one in concerns if not is_reached or self.outcomes[one].state <= State.UNTRIGGERED}
         by_line: dict[Place, list[Target]] = {}
-        for target in sorted(concerns, key=lambda one: concerns[one][0]):
+        for target in sorted(concerns, key=lambda one: (one not in warning, concerns[one][0])):
             by_line.setdefault(target.place, []).append(target)
         # Each function gets its first warning before any gets a second.
         firsts = {targets[0].mutant.function: place for place, targets in reversed(by_line.items())}
@@ -121,7 +111,7 @@ class Mutations:
         findings = [
             Finding(
                 text=f"Check {targets[0].mutant.function} by hand: {concerns[targets[0]][1]}.",
-                level=self._level([concerns[one][0] for one in targets]),
+                level="warning" if targets[0] in warning else "note",
                 details=[
                     f"Mutant: {_described(one)}; {self.outcomes[one].text}." for one in targets[:DETAILS_MAX]
                 ],
@@ -130,11 +120,6 @@ class Mutations:
             for place, targets in lines
         ]
         return sorted(findings, key=lambda one: not one.warns)[:ANNOTATIONS_MAX]
-
-    def _level(self, ranks: Sequence[int]) -> Literal["warning", "note"]:
-        """A mutant that differs and passes is often harmless. It warns only if few runs reached the change."""
-        is_reached = self._runs > 0 and self.rare_differences is None
-        return "note" if is_reached and set(ranks) == {SURVIVED} else "warning"
 
     def _concern(self, target: Target) -> tuple[int, str] | None:
         """Return the rank of a mutant's warning and its reason; None if it needs none."""

@@ -6,7 +6,6 @@ import json
 import runpy
 import shutil
 import time
-from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -228,7 +227,7 @@ def test_a_mutant_without_time_is_not_tried(tmp_path, left_s):
     assert outcome.state == State.NOT_TRIED
 
 
-def answered(tmp_path, outcome, *, change_differs=True, differing=0):
+def answered(tmp_path, outcome, *, change_differs=True, is_reached=False):
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutations, answer = question.Mutations(), Answer(summary="")
@@ -236,8 +235,7 @@ def answered(tmp_path, outcome, *, change_differs=True, differing=0):
         Target(one, Place(str(file), one.line, one.line)): outcome for one in mutants_of(file)
     }
     mutations.change_differs = change_differs
-    mutations.count_differences(Mock(scheduler=Mock(differing=differing, runs=1000)))
-    mutations.add_to(answer)
+    mutations.add_to(answer, is_reached=is_reached)
     return answer
 
 
@@ -252,13 +250,17 @@ def test_survivors_only_warn_and_mark_few_lines(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("state", "differing", "level"),
-    [(State.DIFFERED, 30, "note"), (State.DIFFERED, 29, "warning"), (State.UNTRIGGERED, 1000, "warning")],
+    ("state", "is_reached", "level"),
+    [
+        (State.DIFFERED, True, "note"),
+        (State.DIFFERED, False, "warning"),
+        (State.UNTRIGGERED, True, "warning"),
+    ],
 )
 def test_a_survivor_that_differed_is_a_note_if_many_runs_reached_the_change(
-    tmp_path, state, differing, level
+    tmp_path, state, is_reached, level
 ):
-    assert {one.level for one in answered(tmp_path, Outcome(state, ""), differing=differing).findings} == {
+    assert {one.level for one in answered(tmp_path, Outcome(state, ""), is_reached=is_reached).findings} == {
         level
     }
 
@@ -274,6 +276,8 @@ def test_a_survivor_warns_only_if_it_gives_a_line_to_check(tmp_path, state):
     is_doubtful = state in (State.UNTRIGGERED, State.NOT_TRIED, State.DIFFERED)
     assert Section("", NOTICED, answer).word == ("warning" if is_doubtful else "passed")
     assert bool(answer.weak) == (state == State.NOT_TRIED)
+    reached = answered(tmp_path, Outcome(state, ""), is_reached=True)
+    assert Section("", NOTICED, reached).word == ("warning" if state == State.UNTRIGGERED else "passed")
 
 
 def test_a_gate_that_was_stored_before_mutants_still_opens(tmp_path):
