@@ -283,5 +283,5 @@ def campaign(advice: Advice) -> dict[str, Any]:
         "name": f"advised-{advice.strategy}-{advice.members}",
         "defaults": defaults,
         "runs": runs,
-        "gate": {"invalid": 0, "unknown": UNKNOWN_MAX},
+        "criteria": {"invalid": 0, "unknown": UNKNOWN_MAX},
     }

@@ -54,7 +54,7 @@ with own_packages():
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.opening import open_store
     from harness.storage.provenance import local_objects
-    from harness.storage.store import DEFAULT_STORE, Store, slug
+    from harness.storage.store import DEFAULT_STORE, Store, run_argument, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
 
@@ -147,7 +147,9 @@ class Outcome:
             return
         lines = [self.diagnosis, f"report: {self.report}"]
         if self.directory is not None and _has_messages(self.directory):
-            lines.append(f"messages: splitbrain replay {self.directory} --messages")
+            lines.append(
+                f"messages: splitbrain replay {run_argument(self.directory, is_absolute=True)} --messages"
+            )
         raise AssertionError("\n".join(lines))
 
     @brief_errors
@@ -436,7 +438,7 @@ def _of_failure(folder: Path, smallest: Path | None = None, *, is_minimal: bool 
     spec = load_spec(folder)[0]
     first = f"the {'smallest ' if smallest else ''}failing run has {of_run(run_reader.read(folder)).size}"
     if not is_minimal and _is_named(spec):
-        first += f"; to shrink it further: splitbrain shrink {folder}"
+        first += f"; to shrink it further: splitbrain shrink {run_argument(folder, is_absolute=True)}"
     return _of_run(folder, "invalid", run_reader.read(folder).results, [first])
 
 

@@ -41,7 +41,7 @@ from harness.planning.spec import RunSpec
 from harness.shrinking.search import as_played
 from harness.storage import logs, node_data
 from harness.storage.json_file import read_json
-from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
+from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
 from nemeses.crash_points import SWEEPS
 
 JOURNAL_FILE = "runs.jsonl"
@@ -606,10 +606,17 @@ class CampaignRunner:
             with trend_file.open("ab") as file:
                 file.write(msgspec.json.encode(total) + b"\n")
             name = self.campaign.name
+            runs = [_with_id(run, self.folder) if run.verdict != "valid" else run for run in runs]
             write_atomic(self.folder / "junit.xml", junit(name, runs, judgement))
             text = summary(name, runs, baseline, trend, judgement, known, overview)
             write_atomic(self.folder / "summary.md", text)
         return judgement
+
+
+def _with_id(entry: Entry, campaign: Path) -> Entry:
+    """Name a run by its id in its command. The record has its path, because a worker does not know the store."""
+    command = f"splitbrain replay {run_argument(campaign / entry.folder)}"
+    return entry if entry.failed else msgspec.structs.replace(entry, replay=command)
 
 
 def _is_kept_on_resume(entry: Entry) -> bool:

@@ -32,7 +32,7 @@ def say_failure(failure: Minimized) -> None:
     """Print which run shows a kind of failure, what shrinking made of it, and its proof."""
     run, directory = failure.run, failure.directory
     is_second = _is_second(run, directory)
-    heading = f"{_name(directory)} ({run.system}, {run.task}, seed {run.seed})"
+    heading = f"{_name(failure.smallest or directory)} ({run.system}, {run.task}, seed {run.seed})"
     if failure.smallest is not None and failure.outcome is not None:
         run_report(failure.smallest if is_second else directory)
         spec, _ = load_spec(failure.smallest)

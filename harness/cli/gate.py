@@ -203,6 +203,7 @@ def gate(
         say_if_uncompiled()
     jobs = jobs or os.cpu_count() or 1
     budget = minutes or PROTOCOL_MINUTES
+    decision.minutes = max([budget, *(subject.seconds / 60 for subject in scope.subjects)])
     runs = PROTOCOL_RUNS if min_runs is None else min_runs
     floor = Floor(runs, budget_s=60 * budget, is_required=budget >= PROTOCOL_MINUTES)
     with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:

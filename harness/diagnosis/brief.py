@@ -22,6 +22,8 @@ from harness.diagnosis.verdict_summary import correctness_checkers, judged, rese
 from harness.storage import run_reader
 
 COLUMNS = 100
+FIRST_CLAUSES = re.compile(r"(.{25,84})[.:;] ")
+"""more than a caveat's label, and little enough to leave room on its line for a hint"""
 
 
 class Room(NamedTuple):
@@ -61,6 +63,18 @@ def brief(directory: Path, room: Room) -> Brief:
     if summary.assumption:
         caveats.append(summary.assumption)
     return Brief(without_cases(summary.title), _proof(summary, room, caveats), caveats)
+
+
+def shortened(caveats: Sequence[str]) -> list[str]:
+    """If a pass has several caveats, cut each long one to the clauses that fit on a line. None is left out."""
+    return [_on_one_line(text) if len(caveats) > 1 and len(text) > COLUMNS else text for text in caveats]
+
+
+def _on_one_line(caveat: str) -> str:
+    if caveat.startswith("excused by "):
+        return f"excused: {caveat.partition(': ')[2]}"
+    start = FIRST_CLAUSES.match(caveat)
+    return f"{start[1]} (see --verbose)" if start else caveat
 
 
 def _proof(summary: Headline, room: Room, caveats: Sequence[str]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import linecache
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -139,6 +139,17 @@ class Answer(msgspec.Struct, kw_only=True):
         if any(found.stops for found in self.findings):
             return "invalid"
         return "unknown" if self.undecided else "valid"
+
+
+def joined(places: Iterable[Place]) -> list[Place]:
+    """Merge each place with the one before it, if their lines touch."""
+    found: list[Place] = []
+    for place in places:
+        if found and found[-1].file == place.file and found[-1].first <= place.first <= found[-1].last + 1:
+            found[-1] = Place(place.file, found[-1].first, max(found[-1].last, place.last))
+        else:
+            found.append(place)
+    return found
 
 
 def numbered_lines(places: Sequence[Place]) -> str:

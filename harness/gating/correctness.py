@@ -222,7 +222,7 @@ def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
     workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
     share = hunter.scheduler.cpu_share * workers_per_core
     if share < CPU_SHARE_MIN:
-        yield f"the hunt got only {int(share * 100)}% of its CPU time; run the gate on a less busy machine"
+        yield f"the runs got only {int(share * 100)}% of their CPU time; run the gate on a less busy machine"
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:
@@ -267,7 +267,7 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
         advice = hunter.floor.advice(valid / RUNS_MIN, hunter.hunted_s)
         return f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; {advice}"
     if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
-        return "most runs could not be checked; the report of the hunt says why"
+        return "most runs could not be checked; the report says why"
     return ""
 
 

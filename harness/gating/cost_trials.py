@@ -85,6 +85,7 @@ class Result(NamedTuple):
 
     def __str__(self) -> str:
         old, new, difference = self.figures
+        difference = difference.partition(" (")[0]  # the report's table has the confidence interval
         text = f"{METRICS[self.metric].words} {self.where} went from {old} to {new}"
         return f"{text}: {difference}" if difference else text
 

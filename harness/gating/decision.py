@@ -77,6 +77,8 @@ class Decision(msgspec.Struct, kw_only=True):
     """the changed files, if they are the reason why no real system was run"""
     is_strict: bool = False
     """whether a weak pass is inconclusive"""
+    minutes: float = 10.0
+    """the longest budget of a system"""
 
     @property
     def verdict(self) -> Verdict:

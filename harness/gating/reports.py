@@ -93,7 +93,8 @@ def markdown(decision: Decision) -> str:
         ]
         lines += markdown_table(("Splitbrain checked", "Result", "Evidence"), cells)
     lines += [f"{escaped(line)}\n" for line in summary.tolerated(decision)]
-    return "\n".join([*lines, f"{escaped(decision.versions)} Repeat the gate: {_code(decision.command)}", ""])
+    what, command = summary.again(decision)
+    return "\n".join([*lines, f"{escaped(decision.versions)} {what}: {_code(command)}", ""])
 
 
 def _paragraphs(decision: Decision, point: Point) -> Iterator[str]:
@@ -104,7 +105,8 @@ def _paragraphs(decision: Decision, point: Point) -> Iterator[str]:
         return
     if finding.source:
         yield "".join(f"    {printable(line)}\n" for line in finding.source.splitlines())
-    yield from (f"- {escaped(detail)}" for detail in finding.details if detail != finding.symptom)
+    said = finding.symptom.rstrip(".…")  # a detail may repeat it at greater length
+    yield from (f"- {escaped(one)}" for one in finding.details if not (said and one.startswith(said)))
     yield from (f"- {what}: {_code(line)}" for what, line in actions(point.section, finding))
     yield ""
 

@@ -43,7 +43,7 @@ def after_failure() -> Answer:
 
 def add_early_end(answer: Answer) -> None:
     """Say that a hunt has had only its first turn."""
-    text = " The hunt ended early, because the change failed for another reason."
+    text = " The search for failures ended early, because the change failed for another reason."
     answer.summary += text
     answer.brief += text
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import shlex
 from collections.abc import Iterator
@@ -110,6 +111,25 @@ def reason(decision: Decision) -> str:
     return " ".join([*conclusions, "The change can be merged."])
 
 
+def retry(decision: Decision) -> str:
+    """Return the command of an inconclusive gate with the flags that its reasons ask for; "" if they ask for none."""
+    if decision.verdict != "unknown":
+        return ""
+    reasons = " ".join(point.text for point in points(decision))
+    named_flags = [flag for flag in ("--require-tested", "--seed", "--minutes") if flag in reasons]
+    words = [word for word in shlex.split(decision.command) if word.partition("=")[0] not in named_flags]
+    if "--minutes" in named_flags:
+        estimates = map(int, re.findall(r"--minutes, about (\d+)", reasons))
+        words.append(f"--minutes={max(estimates, default=math.ceil(2 * decision.minutes))}")
+    return shlex.join(words) if named_flags else ""
+
+
+def again(decision: Decision) -> tuple[str, str]:
+    """Return the command with which a summary ends, after the words that introduce it."""
+    command = retry(decision)
+    return ("Try this next", command) if command else ("Repeat the gate", decision.command)
+
+
 def named(decision: Decision, point: Point) -> str:
     """Return the text of a point, after its system if the gate has several."""
     is_ambiguous = len(decision.systems) > 1 and point.section.protocol
@@ -167,7 +187,10 @@ def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
             yield CONFIRM, shlex.join(["pytest", str(test)])
     line = acceptance.suggestion(section.protocol, finding)
     if finding.stops and line:
-        yield f"Fix it, or if it is intended, add this line to {acceptance.FILE}", line
+        intent = "if it is intended"
+        if finding.percent is not None:
+            intent = f"to accept this rise of {finding.percent:.0f}% plus a margin"
+        yield f"Fix it, or {intent}, add this line to {acceptance.FILE}", line
     elif _awaits_acceptance(finding):
         yield f"If the base has it too, add this line to {acceptance.FILE}", line
 

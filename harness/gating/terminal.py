@@ -18,6 +18,8 @@ from harness.gating.summary import Point
 COLUMNS = 100
 FAILURE_LINES_MAX = 13
 """A gate has printed two lines before these: its versions, and that it has found a failure."""
+PASS_LINES_MAX = 7
+"""after the line with the versions"""
 SOURCE_LINES_MAX = 4
 STYLES = {"passed": "green", "failed": "red", "warning": "yellow", "undecided": "yellow"}
 
@@ -35,15 +37,18 @@ def lines(decision: Decision, report: Path) -> list[Line]:
     rows = summary.rows(decision)
     is_plain = len(decision.systems) == 1 and not points
     answers = [*map(_row, rows)] if is_plain else [*_by_result(decision, rows)]
+    if retry := summary.retry(decision):
+        end.append(Line(f"next: {_plain(retry)}"))
     if not decision.deciding:
-        warnings = (Line(_plain(f"warning: {summary.named(decision, one)}")) for one in points[1:])
-        return [*answers, *_tolerated(decision), *warnings, *end]
+        answers += _tolerated(decision)
+        room = PASS_LINES_MAX - _height([*answers, *end])
+        return [*answers, *_others(decision, points[1:], room, "warning"), *end]
     replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
     end += [Line(f"next: {command}") for command in replays[:1]]
     end += _acceptances(points[0], "next:")
     main = [*_evidence(points[0])]
     room = FAILURE_LINES_MAX - _height([*answers, *main, *end])
-    return [*answers, *_others(decision, points[1:], room), *main, *end]
+    return [*answers, *_others(decision, points[1:], room, "also"), *main, *end]
 
 
 def _plain(text: str) -> str:
@@ -102,12 +107,13 @@ def _evidence(point: Point) -> Iterator[Line]:
     yield from (Line(line if len(line) <= COLUMNS else f"{line[: COLUMNS - 3]}...") for line in source)
 
 
-def _others(decision: Decision, points: Sequence[Point], room: int) -> Iterator[Line]:
+def _others(decision: Decision, points: Sequence[Point], room: int, label: str) -> Iterator[Line]:
     """Yield as many further points as fit, and count the rest."""
     for done, point in enumerate(points):
-        own = [Line(_plain(f"also: {summary.named(decision, point)}")), *_acceptances(point, "     ")]
+        own = [Line(_plain(f"{label}: {summary.named(decision, point)}")), *_acceptances(point, "     ")]
         room -= _height(own)
-        if room < 1:
-            yield Line(f"also: {len(points) - done} more in the report")
+        is_last = done == len(points) - 1
+        if room < (0 if is_last else 1):
+            yield Line(f"{label}: {len(points) - done} more in the report")
             return
         yield from own

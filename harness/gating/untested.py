@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from harness.campaigns.hunt_coverage import ranges
-from harness.gating.answers import Answer, Finding, Place
+from harness.gating.answers import Answer, Finding, Place, joined
 from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
@@ -40,7 +40,7 @@ def answer(
                 Finding(
                     text=f"No {run} executed the changed {which} in {edit.function}; review that code by hand.",
                     level="failure" if required else "warning",
-                    places=[Place(edit.file, first, last) for first, last in _joined(missed)],
+                    places=joined(Place(edit.file, *span) for span in missed),
                 )
             )
     wanted = statements(changed)
@@ -59,15 +59,5 @@ def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
         if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
             text = f"Check {edit.function} by hand: {few} showed other messages or writes than the base."
-            places = [Place(edit.file, *span) for span in _joined(edit.statements)]
+            places = joined(Place(edit.file, *span) for span in edit.statements)
             answer.findings.append(Finding(text=text, level="warning", places=places))
-
-
-def _joined(spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
-    """Merge the spans of lines that touch."""
-    joined: list[tuple[int, int]] = []
-    for first, last in spans:
-        if joined and first <= joined[-1][1] + 1:
-            first = joined.pop()[0]  # noqa: PLW2901
-        joined.append((first, last))
-    return joined

@@ -117,11 +117,16 @@ def short_path(path: Path) -> Path:
     return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
 
 
-def run_argument(directory: Path) -> str:
-    """Return the words that name a run in a suggested command: its id, with ``--store`` if that is needed."""
+def run_argument(directory: Path, *, is_absolute: bool = False) -> str:
+    """Return the words that name a run in a suggested command: its id, with ``--store`` if that is needed.
+
+    With ``is_absolute`` they work in any directory. A test needs that, because it may have left that of its user.
+    """
     name, store = run_id(directory), store_of(directory)
     if name is None or store is None:
         return shlex.quote(str(directory))
+    if is_absolute:
+        return shlex.join([name, "--store", str(store)])
     if store.is_relative_to(default_root().resolve()):
         return name
     return shlex.join([name, "--store", str(short_path(store))])

@@ -11,7 +11,7 @@ import msgspec
 
 from checkers.formatting import seconds
 from harness.errors import UsageError, one_line
-from harness.gating.answers import Place
+from harness.gating.answers import Place, joined
 from harness.gating.cause.harmful_step import Moment, harmful_step
 from harness.gating.cause.hunks import FIELDS, Change, Hunk
 from harness.gating.cause.mixtures import Mixtures, OutOfTimeError, Setup
@@ -115,7 +115,7 @@ def _found(spec: RunSpec, sign: str, base: str, change: Change, mixtures: Mixtur
     runs = suspects.failing, suspects.without(harmful)
     return Cause(
         names=names,
-        places=list(dict.fromkeys(hunk.place for hunk in named)),
+        places=joined(dict.fromkeys(hunk.place for hunk in named)),
         reason=suspects.evidence,
         moment=harmful_step(mixtures, spec, suspects.aside, harmful, runs, suspects.is_cured),
     )

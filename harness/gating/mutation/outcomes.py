@@ -68,7 +68,7 @@ def tally(outcomes: Collection[Outcome]) -> str:
     untried = states[State.NOT_TRIED]
     if untried == len(outcomes):
         return f"Not tried: {count(untried, 'mutant')}."
-    text = f"The hunt noticed {states[State.NOTICED]} of {count(len(outcomes) - untried, 'mutant')}"
+    text = f"The runs noticed {states[State.NOTICED]} of {count(len(outcomes) - untried, 'mutant')}"
     if kinds := [f"{states[state]} {words}" for state, words in SURVIVORS.items() if states[state]]:
         text += f"; {', '.join(kinds)}"
     return f"{text}. Not tried: {untried} more." if untried else f"{text}."

@@ -180,11 +180,11 @@ class RealHunt:
         )
         counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
         if counts:
-            summary = f"The hunt made {count(len(self.runs), 'run')}: {counts}."
+            summary = f"The search for failures made {count(len(self.runs), 'run')}: {counts}."
         elif self._bench.has_failed:
-            summary = "The change failed before the hunt began."
+            summary = "The change failed before the search for failures began."
         else:
-            summary = "The hunt made no run."
+            summary = "The search for failures made no run."
         answer = Answer(
             summary=summary,
             brief=f"No new failure in {count(len(self.runs) - verdicts['unknown'], 'run')} on real clusters.",
@@ -200,7 +200,7 @@ class RealHunt:
         answer.tolerated = tolerated_by(state.tried)
         if base := self._bench.base_failure:
             nodes = count(base.spec.nodes, "node")
-            text = f"The base fails without faults, on {nodes}, so the change was hunted alone."
+            text = f"The base fails without faults, on {nodes}, so the change was tested alone."
             details = headline(base.directory) or [base.why]
             answer.findings.append(
                 Finding(text=text, level="warning", details=details, run=str(base.directory))
@@ -231,7 +231,7 @@ class RealHunt:
             )
             yield f"{count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}; {advice}"
         if not self._valid:
-            yield "no run of the hunt was valid"
+            yield "no run was valid in the search for failures"
 
 
 def _tried_types(entry: Entry) -> set[str]:

@@ -139,7 +139,9 @@ def _answer(pairs: Pairs, under_kills: Pairs, results: Sequence[Result]) -> Answ
         )
     for result in results:
         if result.outcome == UNDECIDED and _looks_worse(result):
-            found.undecided = f"the {result}; allow more --minutes, or change the tolerance"
+            found.undecided = (
+                f"the {result}, which may be chance; allow more --minutes, or change the tolerance"
+            )
         elif result.outcome == UNDECIDED:
             found.weak.append(f"the {METRICS[result.metric].words} varied too much to rule out a slowdown")
     return found

@@ -29,7 +29,7 @@ from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
 
 NEW_LAGS, OLD_LAGS = "new-lags", "old-lags"
 WORDS = {
-    CANARY: "a canary",
+    CANARY: "a partly upgraded cluster",
     NEW_LAGS: "a new node that catches up from an old one",
     OLD_LAGS: "an old node that catches up from a new one",
     ROLLING: "a rolling upgrade",

@@ -50,7 +50,7 @@ class FirstRuns:
         if not self._works(base):
             bench.base_failure = base
             bench.attribution.has_base = False
-            say(one_line(f"the base fails without faults, so the change is hunted alone: {base.why}"))
+            say(one_line(f"the base fails without faults, so the change is tested alone: {base.why}"))
             bench.examine(change)
         else:
             bench.compare(base, change)

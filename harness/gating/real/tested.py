@@ -73,8 +73,8 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
             found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
     elif required:
         found.undecided = (
-            "--require-tested needs changed Python functions in a client file's or a program's nodes; "
-            "run the gate without it, and review the change by hand"
+            "the gate cannot tell whether the changed lines ran, because it sees that only in Python functions "
+            "outside Compose; run it without --require-tested, and review the change by hand"
         )
     return found
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import shlex
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -34,6 +35,8 @@ seeds: [3, 3]
 """
 NUMBERS = {r"(?<![\w/-])\d[\d,.]*(?!\w)": "N"}
 """for searches, whose counts change with each improvement"""
+FOUND = {r"(?s)(?<=shrunk to ).*(?=failures found)": "SIZE:\nPROOF\n", r"\(N runs?: .*\)": "(RUNS)"}
+"""So does the failure that a search meets first. Other files have the wording of a proof."""
 
 
 @pytest.fixture(autouse=True)
@@ -52,10 +55,11 @@ def suggested(output: str) -> list[str]:
     [
         ("test-valid", f"test --nemesis partition {SMALL}", 0, 5),
         ("test-tolerated", f"test --system gossip --nemesis kill {SMALL}", 0, 5),
+        ("test-caveats", f"test --system bft --nemesis byzantine:equivocate {SMALL} --nodes 4", 0, 6),
         ("test-unknown", f"test {SMALL} --op-timeout 0.000001", 2, 15),
         ("test-invalid", FAILING, 1, 15),
     ],
-    ids=["valid", "tolerated", "unknown", "invalid"],
+    ids=["valid", "tolerated", "caveats", "unknown", "invalid"],
 )
 def test_a_run(call: Call, name: str, command: str, code: int, lines: int) -> None:
     called = call(*command.split())
@@ -114,6 +118,23 @@ def test_a_failure_that_only_its_rerun_shows_has_a_proof(call: Call) -> None:
         with redirect_stdout(io.StringIO()) as out:
             say_known(replace(state, runs=runs), directory)
         assert ("cut off" in out.getvalue()) == has_proof
+
+
+def test_a_failed_hunt_names_one_run(call: Call) -> None:
+    called = call(*HUNT.split(), "--bug", "short-read-quorum", "--short-runs", "50", "--first")
+    assert called.code == 1, called
+    assert screen_lines(called.out) <= 15
+    assert set(re.findall(r"\b[0-9a-f]{7}\b", called.out)) == {suggested(called.out)[-1]}
+    assert_golden("hunt-failed", called.out, NUMBERS | FOUND)
+
+
+def test_the_files_for_ci_name_a_run_by_its_id(call: Call) -> None:
+    Path("c.yaml").write_text(STALE_READS)
+    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", "--store", "kept")
+    command = shlex.join(["splitbrain", "replay", *suggested(called.out)[1:]])
+    assert command.endswith(" --store kept")
+    for name in ("junit.xml", "summary.md"):
+        assert command in Path("kept/latest", name).read_text("utf-8")
 
 
 def test_a_hunt(call: Call) -> None:

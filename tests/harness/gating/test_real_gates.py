@@ -43,7 +43,7 @@ def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, c
     flags = (*BRIEF, "--minutes=0.3", "--nemesis=pause", "--time-limit=2", "--min-fault-runs=50")
     called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
     assert called.code == 0, called
-    assert mentions(called.out, "weak", "without faults", "50 runs", "pause", "--minutes")
+    assert mentions(project.result("summary.md"), "weak", "without faults", "50 runs", "pause", "--minutes")
 
 
 def test_a_directory_whose_program_needs_another_command(project, call, tmp_path_factory):

@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks.gate import amber_rows
 from harness.gating import deployment, reports, skipped, terminal, timing
-from harness.gating.answers import Answer, Finding, Place
+from harness.gating.answers import Answer, Finding, Place, joined, numbered_lines
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
 from harness.gating.reach import Reach
 from harness.hunting.simulated_scheduler import SimulatedScheduler
@@ -103,8 +103,28 @@ def test_no_weakness_and_no_edit_to_a_check_is_left_out():
     decision = decided(
         {CHECKED: Answer(summary="", findings=edits), CORRECT: Answer(summary="", weak=names[4:])}
     )
-    assert mentions(printed(decision), *names)
     assert mentions(reports.markdown(decision), *names)
+    shown = printed(decision)
+    assert screen_lines(shown) <= 8 - 1
+    assert mentions(shown, f"{sum(name not in shown for name in names)} more")
+
+
+@pytest.mark.parametrize(
+    ("reason", "flags"),
+    [
+        ("run it without --require-tested", "--minutes=2 --seed=1"),
+        ("try another --seed", "--minutes=2 --require-tested"),
+        ("allow more --minutes", "--seed=1 --require-tested --minutes=4"),
+        ("allow more --minutes, about 9", "--seed=1 --require-tested --minutes=9"),
+        ("a node may hang", "--minutes=2 --seed=1 --require-tested"),
+    ],
+)
+def test_the_next_command_follows_the_advice(tmp_path, reason, flags):
+    decision = decided({CORRECT: Answer(summary="", undecided=reason)})
+    decision.command, decision.minutes = "gate --minutes=2 --seed=1 --require-tested", 2
+    assert f"` gate {flags} `" in reports.markdown(decision)
+    assert f">gate {flags}<" in reports.html(decision, tmp_path)
+    assert printed(decision).endswith(f"next: gate {flags}\n") == ("--" in reason)
 
 
 @pytest.mark.parametrize(
@@ -115,10 +135,27 @@ def test_every_protocol_must_reach_the_change(monkeypatch, differing, has_new_lo
     monkeypatch.setattr(timing, "retimed_runs", lambda *_: 0)
     reach, answer = Reach("main"), Answer(summary="")
     for number, runs in enumerate(differing):
-        hunter = Mock(scheduler=Mock(differing=runs))
+        hunter = Mock(scheduler=Mock(differing=runs, runs=100))
         reach.add(str(number), Mock(), hunter, has_new_logic=has_new_logic)
     reach.add_to(answer, [])
     assert bool(answer.weak) == is_weak
+
+
+@pytest.mark.parametrize(
+    ("differing", "retimed", "rare"), [(30, 0, None), (29, 9, 29), (0, 10, None), (3, 10, None), (0, 0, 0)]
+)
+def test_many_differences_in_actions_or_in_timing_reach_a_change(monkeypatch, differing, retimed, rare):
+    monkeypatch.setattr(timing, "retimed_runs", lambda *_: retimed)
+    reach = Reach("main")
+    reach.add("kv", Mock(), Mock(scheduler=Mock(differing=differing, runs=1000)), has_new_logic=True)
+    assert (reach.rare_differences, reach.is_reached) == (rare, rare is None)
+
+
+def test_adjacent_lines_keep_their_indentation(tmp_path):
+    file = tmp_path / "core.py"
+    file.write_text("    if a:\n        return\n    b()\n    c()\n")
+    places = joined([Place(str(file), line, line) for line in (1, 2, 4)])
+    assert numbered_lines(places).splitlines() == ["    1  if a:", "    2      return", "    4  c()"]
 
 
 @pytest.mark.needs("git")

@@ -75,8 +75,8 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     failed = [run for run in read_journal(tmp_path / "store/c/latest")[1] if run.verdict == "invalid"]
     first = {run.sign: run.seed for run in reversed(failed)}
     assert len(failed) > len(first)
-    for sign, seed in first.items():
-        assert mentions(called.out, sign, f"seed {seed}), shrunk to")
+    for seed in first.values():
+        assert mentions(called.out, f"seed {seed}), shrunk to")
     assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == len(first)
     call("run", "c.yaml", "--jobs", "1", "--no-shrink")
     assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
