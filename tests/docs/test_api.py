@@ -29,7 +29,7 @@ splitbrain.run = functools.partial(splitbrain.run, time_limit=3)
 splitbrain.hunt = functools.partial(splitbrain.hunt, rate=20)
 """
 PROJECT = {
-    "paxos.py": f"{CORRECT_PROTOCOL}\nPAXOS = SYSTEM\n",
+    "paxos.py": CORRECT_PROTOCOL,
     "history.edn": "".join(
         f"{{:type :{kind} :f :{f} :value {value} :process 0}}\n"
         for f, value in (("write", 1), ("read", 2))

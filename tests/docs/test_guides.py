@@ -15,11 +15,35 @@ from tests.sample_size import sized
 
 
 @pytest.mark.nightly_except("reports.md")
-@pytest.mark.parametrize("page", ["concepts.md", "hunting.md", "liveness.md", "reports.md"])
+@pytest.mark.parametrize(
+    "page",
+    ["checkers.md", "concepts.md", "hunting.md", "liveness.md", "promises.md", "reports.md", "workloads.md"],
+)
 def test_the_first_command(tmp_path, page, call):
     """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""
     pages.write(page, tmp_path)
-    assert pages.follow(page, tmp_path, sized(call, None)) == 1
+    assert pages.follow(page, tmp_path, sized(call, None)) > 0
+
+
+@pytest.mark.parametrize(
+    ("page", "source"),
+    [
+        ("compose.md", "examples/shop/test_shop.py"),
+        ("drivers.md", "examples/shop/test_shop.py"),
+        ("extending.md", "harness/cli/init_templates.py"),
+        ("your-protocol.md", "examples/primary/primary.py"),
+    ],
+)
+def test_the_first_example_is_that_of_its_file(page, source):
+    shown = pages.text(page).partition("```python\n")[2].partition("\n```")[0]
+    _imports, definitions = shown.split("\n\n\n", 1)
+    assert definitions in pages.text(f"../{source}")
+
+
+@pytest.mark.nightly
+def test_the_campaign_with_groups(tmp_path, call):
+    pages.write("campaigns.md", tmp_path)
+    assert call("run", "release.yaml", "--jobs", "1", "--no-shrink").code == 0
 
 
 @pytest.mark.nightly
