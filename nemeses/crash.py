@@ -78,7 +78,7 @@ def restarted(fault: Fault, nodes: Sequence[str], before: Mapping[str, NodeState
 
     A node that was down although the fault waited for all restarts has ended for good. To start it would hide that.
     """
-    return [node for node in nodes if before[node].up or not fault.when_ready]
+    return [node for node in nodes if before[node].up or not fault.waits_for_service]
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:

@@ -52,6 +52,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     A ``when_ready`` fault waits until the faults before it have healed, no node is still starting, and each driver
     of an application has succeeded again; on another real cluster, a write. The rest of the schedule moves
     with it.
+
+    An ``after_write`` fault waits until a real cluster acknowledges a write despite the faults that are still active.
+    Those last longer by that time, and the rest of the schedule moves with it.
     """
 
     start_ms: Milliseconds
@@ -63,6 +66,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     trigger: Trigger | None = None
     permanent: bool = False
     when_ready: bool = False
+    after_write: bool = False
     steps: tuple[Step, ...] | None = None
     """for ``step:rounds``: the steps to take; None: the seed chooses them"""
     branches: tuple[Branch, ...] = ()
@@ -74,6 +78,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
         if self.trigger is None:
             return self.stop_ms
         return self.stop_ms + self.trigger.delay_ms + (0 if self.cue else self.trigger.hold_ms)
+
+    @property
+    def waits_for_service(self) -> bool:
+        """Whether the fault may delay the schedule until the system serves."""
+        return self.when_ready or self.after_write
 
     @property
     def cue(self) -> str:

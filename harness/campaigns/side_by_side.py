@@ -197,6 +197,11 @@ class SideBySide:
         """The CPUs that one cluster uses. A long run counts for more, because it keeps its place for longer."""
         return sum(use.cpu_s for use in self._uses) / max(0.001, sum(use.elapsed_s for use in self._uses))
 
+    def displaced_s(self, use: Use) -> float:
+        """Return how much of other clusters' time a run took, by using more than its share of the CPUs."""
+        share = cores() * self.machines / self.limit
+        return max(0.0, use.cpu_s / share - use.elapsed_s)
+
     def count(self, *, spoiled: bool) -> None:
         """Note whether sharing the CPUs has cost a run its verdict.
 

@@ -189,4 +189,5 @@ def progress_text(elapsed_s: int, planned_s: int, operations: int, awaited: str 
     """Describe a run in progress. A run outlasts its plan while it waits for slow nodes or for its final checks."""
     if elapsed_s <= planned_s and not awaited:
         return f"{elapsed_s} of about {planned_s} s, about {operations:,} operations"
-    return f"{elapsed_s} s, about {operations:,} operations; waiting for {awaited or 'the final checks'}"
+    awaited = awaited or "the last faults and the final checks"
+    return f"{elapsed_s} s, about {operations:,} operations; waiting for {awaited}"

@@ -239,7 +239,9 @@ def _wait_ms(spec: RunSpec) -> int:
 
 def waiting_s(spec: RunSpec) -> float:
     """Estimate by how much a run's main phase outlasts its time limit, because its faults wait for service."""
-    return sum(fault.when_ready for fault in spec.faults) * _wait_ms(spec) / 1000
+    after_heals_ms = sum(fault.when_ready for fault in spec.faults) * _wait_ms(spec)
+    under_faults_ms = sum(fault.after_write for fault in spec.faults) * recovery_ms(spec)
+    return (after_heals_ms + under_faults_ms) / 1000
 
 
 def paced(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:

@@ -142,7 +142,7 @@ _LATER = (
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
     Recipe(pairs.RECIPE, pairs.paired_run, 300_000, after_first_pass, pairs.SETS),
     Recipe(guest_runs.RECIPE, guest_runs.long_outage_run, 200_000, _may_wait_long, guest_runs.SETS),
-    Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 250_000, _may_hand_over),
+    Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 500_000, _may_hand_over),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
     Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),

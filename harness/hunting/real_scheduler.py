@@ -234,6 +234,8 @@ class RealScheduler(Scheduler):
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
         self._pass.end(entry)
+        if entry.use and not saturates(job.spec):  # that was counted when it began
+            self._state.spent_s[job.planned.recipe] += self.clusters.displaced_s(entry.use)
         effective = [name for name, faults in entry.shapes.items() if faults.effective]
         self._state.count_variants(job.spec.disturbances(), effective)
         return super().run_ended(job, entry)

@@ -125,12 +125,15 @@ class ShortEnding(Ending):
 
 
 def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
-    """Return what the ``when_ready`` faults of a real cluster wait for: long enough to prove an outage."""
+    """Return what the faults of a real cluster wait for: long enough to prove an outage."""
     spec = planned.spec
     if spec.simulated or spec.operations or planned.sut.is_application:
         return None
-    if not any(fault.when_ready for fault in planned.schedule.faults):
+    if not any(fault.waits_for_service for fault in planned.schedule.faults):
         return None
+    if any(fault.after_write for fault in planned.schedule.faults):
+        # The heal would end the outage, and nodes that say they are not ready have three allowances.
+        return AwaitedWrite(reads, 2 * write_patience_ns(planned))
     return AwaitedWrite(reads, write_patience_ns(planned))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, cast
 
@@ -36,6 +36,8 @@ from nodes.description import LED, Roles
 
 MS = 1_000_000
 POLL_NS = 100 * MS
+WRITE_POLL_NS = 10 * MS
+"""An ``after_write`` fault follows its write closely, before other nodes have learned of it."""
 READY_NS = 60_000 * MS
 """how long a ``when_ready`` fault waits for nodes to start. After one such wait in vain, no later fault waits"""
 CALM_NS_MAX = 2_000 * MS
@@ -113,6 +115,12 @@ def _never_starts(fault: Fault) -> bool:
     return (fault.family, fault.shape) == ("kill", NEVER_STARTS)
 
 
+def _ending_before(planned: Sequence[Fault], number: int) -> dict[int, int]:
+    """Return the numbers and the ends of the earlier faults that are over when this one is to begin."""
+    start_ms = planned[number].start_ms
+    return {n: one.end_ms for n, one in enumerate(planned[:number]) if one.end_ms <= start_ms}
+
+
 class NemesisDriver:
     """A driver that runs all scheduled faults concurrently: each waits for its time or trigger, is applied, then
     healed unless it is permanent.
@@ -133,6 +141,7 @@ class NemesisDriver:
     ) -> None:
         self.schedule = schedule
         """the planned faults, in which the crashes that a sweep has chosen replace it"""
+        self._planned = schedule.faults
         self._sweeping = sweeping or Sweeping(PointTally())
         self._families = families
         self._runtime = runtime
@@ -147,6 +156,8 @@ class NemesisDriver:
         """false once the clients have sent their last request before the final reads"""
         self._ended: set[int] = set()
         """the numbers of the faults that are over"""
+        self._begun = 0
+        """how many faults no longer wait for service"""
         self._awaits_nodes = True
         self._awaited = None if any(fault.permanent for fault in schedule.faults) else awaited
         self._why_stuck = ""
@@ -169,10 +180,13 @@ class NemesisDriver:
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
         last: dict[str, Mailbox] = {}
-        planned = self.schedule.faults
+        planned = self._planned
         for number, fault in enumerate(planned):
             if fault.when_ready and not self._why_stuck:
                 await self._await_turn(planned, number)
+            if fault.after_write and not self._why_stuck:
+                await self._await_write(planned, number)
+            self._begun = number + 1
             if self._why_stuck:
                 self._note(fault, {"fault": number, "phase": "unfired", "skipped": self._why_stuck})
                 done.put(number)
@@ -189,27 +203,59 @@ class NemesisDriver:
     async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
         """Wait for the faults that end before this one, and for the nodes. Delay the schedule to fit."""
         fault, runtime = planned[number], self._runtime
-        earlier = {n: one.end_ms for n, one in enumerate(planned[:number]) if one.end_ms <= fault.start_ms}
+        earlier = _ending_before(planned, number)
         if number == 0 and isinstance(self._awaited, AwaitedWrite):  # a new cluster may have no leader yet
             await self._watch.sleep_until(runtime, self._origin_ns + fault.start_ms * MS)
             await self._await_calls(runtime.now())
             self._origin_ns = runtime.now() - fault.start_ms * MS
         if not earlier:
             return
-        while not self._ended.issuperset(earlier):
-            await runtime.sleep_until(runtime.now() + POLL_NS)
+        await self._await_heals(earlier)
         healed_ns = runtime.now()
-        deadline_ns = healed_ns + READY_NS
-        while self._awaits_nodes and not self._watch.over() and await self._is_any_starting():
-            self._awaits_nodes = runtime.now() < deadline_ns
-            await runtime.sleep_until(runtime.now() + POLL_NS)
+        await self._await_starts(self._watch.over)
         calm_ns = min(CALM_NS_MAX, (fault.start_ms - max(earlier.values())) * MS // 2)
         due_ns = runtime.now() + calm_ns
         if len(earlier) == number:  # no fault is active
             await self._await_calls(healed_ns)
         self._origin_ns = max(self._origin_ns, max(due_ns, runtime.now()) - fault.start_ms * MS)
 
-    async def _await_calls(self, healed_ns: int) -> None:
+    async def _await_write(self, planned: Sequence[Fault], number: int) -> None:
+        """Wait for a fault's time, and for a write under the faults that are active then. Delay the schedule."""
+        awaited = self._awaited
+        if awaited is None:
+            return
+        start_ns, runtime = planned[number].start_ms * MS, self._runtime
+        await self._watch.sleep_until(runtime, self._origin_ns + start_ns)
+        await self._await_heals(_ending_before(planned, number))
+        # A node that is cut off may be unable to complete its start, but the others can serve without it.
+        await self._await_starts(lambda: self._watch.over() or not awaited.missing(self._recorder))
+        await self._await_calls(runtime.now(), WRITE_POLL_NS, serving_ns=0)
+        self._origin_ns = runtime.now() - start_ns
+
+    async def _await_heals(self, numbers: Collection[int]) -> None:
+        while not self._ended.issuperset(numbers):
+            await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
+
+    async def _await_starts(self, is_needless: Callable[[], bool]) -> None:
+        runtime = self._runtime
+        deadline_ns = runtime.now() + READY_NS
+        while self._awaits_nodes and not is_needless() and await self._is_any_starting():
+            self._awaits_nodes = runtime.now() < deadline_ns
+            await runtime.sleep_until(runtime.now() + POLL_NS)
+
+    async def _outlast_waits(self, number: int, fault: Fault) -> None:
+        """Keep a fault active for as long as the later ``after_write`` faults that overlap it are delayed."""
+        later = list(enumerate(self._planned))[number + 1 :]
+        waiting = [n for n, one in later if one.after_write and one.start_ms < fault.stop_ms]
+        if not waiting:
+            return
+        while self._begun <= waiting[-1] and not self._watch.over():
+            await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
+        await self._watch.sleep_until(self._runtime, self._origin_ns + fault.stop_ms * MS)
+
+    async def _await_calls(
+        self, healed_ns: int, poll_ns: int = POLL_NS, serving_ns: int = SERVING_NS
+    ) -> None:
         """Wait until the system has served since the last fault, or note that it is stuck."""
         awaited = self._awaited
         if awaited is None:
@@ -220,9 +266,9 @@ class NemesisDriver:
                 self._why_stuck = f"no {missing} succeeded within {duration(awaited.limit_ns)} after {since}"
             if self._why_stuck or self._watch.over():
                 return
-            await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
+            await self._runtime.sleep_until(self._runtime.now() + poll_ns)
         if isinstance(awaited, AwaitedWrite):
-            await self._watch.sleep_until(self._runtime, self._runtime.now() + SERVING_NS)
+            await self._watch.sleep_until(self._runtime, self._runtime.now() + serving_ns)
 
     async def _is_any_starting(self) -> bool:
         return any(state.starting for state in (await self._port.observe()).values())
@@ -314,6 +360,7 @@ class NemesisDriver:
             begun = self._runtime.now()
             start = self._note(fault, value | ({"since": since} if since < begun else {}))
             await self._watch.sleep_until(self._runtime, stop_ns(begun))
+            await self._outlast_waits(number, fault)
             until = self._runtime.now()
         await view.close()
         # A triggered fault waits out its length while its context exits, so its healing begins later.

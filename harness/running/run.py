@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from io import BytesIO
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -336,8 +337,9 @@ def _simulator_checkers(planned: Plan) -> list[str]:
 
 def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
     """Return the longest delay, in seconds, of any fault relative to its schedule. Event-triggered faults are
-    ignored.
+    ignored, and so are all from the first that waits for service, because that moves the schedule on purpose.
     """
+    timed = takewhile(lambda fault: not fault.waits_for_service, schedule.faults)
     began = {
         op.value["fault"]: op.time
         for op in ops
@@ -346,7 +348,7 @@ def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
     origin = next((op.time for op in ops if op.process == NEMESIS and op.f == PHASE), 0)
     late = (
         (began[number] - origin - fault.start_ms * MS) / SECOND
-        for number, fault in enumerate(schedule.faults)
+        for number, fault in enumerate(timed)
         if number in began and fault.trigger is None and not is_at_points(fault)
     )
     return max(late, default=0.0)

@@ -89,7 +89,7 @@ class Failure:
     def _main_ms(self, history: Sequence[Op]) -> float:
         """Return the length of the main phase, which faults extend if they wait for service."""
         limit_ms = self._spec.time_limit * 1_000
-        if not any(fault.when_ready for fault in self._spec.faults):
+        if not any(fault.waits_for_service for fault in self._spec.faults):
             return limit_ms
         heals_ms = [self._ms(one.stop.time) for one in recorded.faults(history) if one.stop]
         return max(limit_ms, max(heals_ms, default=0) + MARGIN_MS)
@@ -98,7 +98,8 @@ class Failure:
         """Return a fault with its actual time and nodes. Another run elects another leader, so it keeps roles."""
         if is_at_points(planned):  # it waits for its point, and a sweep has recorded the role
             return [_Hit(planned, one, None)]
-        start_ms, ended = self._ms(one.since), one.stop if planned.trigger else None
+        is_timed = not (planned.trigger or any(fault.after_write for fault in self._spec.faults))
+        start_ms, ended = self._ms(one.since), None if is_timed else one.stop
         length_ms = self._ms(ended.time) - start_ms if ended else planned.stop_ms - planned.start_ms
         fault = replace(planned, start_ms=start_ms, stop_ms=start_ms + max(1, length_ms), trigger=None)
         leader = next((node for time, node in reversed(self._leaders) if time <= start_ms), None)

@@ -351,3 +351,9 @@ def test_a_users_checker_declares_what_starvation_explains(call, tmp_path, decla
     run.use = Use(9, 1, 1, 0.9)
     assert run.anomalies == ["latency:slow"]
     assert is_doubtful(run, RunSpec()) is doubted
+
+
+@pytest.mark.parametrize(("cpu_s", "displaced_s"), [(1, 0), (5, 0), (20, 30)])
+def test_a_heavy_run_takes_the_time_of_other_clusters(monkeypatch, cpu_s, displaced_s):
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
+    assert SideBySide(4).displaced_s(Use(10, cpu_s, 100)) == displaced_s

@@ -1,5 +1,7 @@
 """Handovers between bare majorities, in hunts and in the gate's mixed clusters."""
 
+from itertools import pairwise
+
 import pytest
 from msgspec.structs import replace
 
@@ -19,10 +21,22 @@ SPACE = SearchSpace(BASE, ["register"], FAULTS)
 
 
 @pytest.mark.parametrize(("nodes", "shared"), [("abc", "b"), ("abcde", "c")])
-def test_only_the_crashed_nodes_are_in_both_majorities(nodes, shared):
-    lagging, crash, leaving = Handover(nodes, 500, 3000, crash="kill").faults(0)
-    assert set(nodes) - {*lagging.target, *leaving.target} == set(crash.target) == set(shared)
+def test_only_one_node_is_in_both_majorities(nodes, shared):
+    lagging, leaving = Handover(nodes, 500, 3000).faults(0)
+    assert set(nodes) - {*lagging.target, *leaving.target} == set(shared)
     assert lagging.start_ms < leaving.start_ms < lagging.stop_ms < leaving.stop_ms
+
+
+@pytest.mark.parametrize("nodes", ["abc", "abcd", "abcde"])
+@pytest.mark.parametrize("failover_ms", [1000, 60_000])
+def test_in_a_relay_the_cluster_is_never_whole_and_each_majority_gets_a_turn(nodes, failover_ms):
+    cuts = list(bare_quorums.relay(nodes, failover_ms, (), Streams(1).stream("test")))
+    assert len(cuts) >= len(nodes)
+    assert {len(cut.target) for cut in cuts} == {(len(nodes) - 1) // 2}
+    for earlier, later in pairwise(cuts):
+        assert later.start_ms < earlier.stop_ms < later.stop_ms
+        assert set(earlier.target).isdisjoint(later.target)
+    assert all(first.stop_ms < third.start_ms for first, third in zip(cuts, cuts[2:], strict=False))
 
 
 @pytest.mark.parametrize("barred", [set(), {"power-loss"}])
@@ -30,12 +44,12 @@ def test_successive_runs_use_each_available_crash(barred):
     draft = Draft(SPACE, Streams(1), None)
     draft.hunt.barred = barred
     faults = []
-    for _ in range(3):
-        spec = bare_quorums.handover_run(draft, Streams(1).stream("test"))
+    for seed in range(12):
+        spec = bare_quorums.handover_run(draft, Streams(seed).stream("test"))
         draft.hunt.workloads[bare_quorums.RECIPE].append(spec.workload)
         faults += make_plan(spec).schedule.faults
     assert {fault.family for fault in faults} == FAULTS.keys() - barred
-    assert {fault.target for fault in faults if fault.family == "kill"} == {("n0",), ("n1",), ("n2",)}
+    assert {fault.target for fault in faults if fault.family != "partition"} == {("n0",), ("n1",), ("n2",)}
 
 
 @pytest.mark.parametrize(

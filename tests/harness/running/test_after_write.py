@@ -1,0 +1,47 @@
+"""Faults that wait for a write under other faults. The simulator stands in for a real cluster."""
+
+import pytest
+
+from checkers.faults import faults
+from checkers.history import read
+from harness.planning.plan import make_plan
+from harness.planning.spec import SECOND, RunSpec
+from harness.running.nemesis_driver import AwaitedWrite
+from harness.running.run import execute
+from nemeses.fault import Fault
+
+
+@pytest.fixture
+def run(monkeypatch, tmp_path):
+    for module in ("endings", "phases"):
+        monkeypatch.setattr(
+            f"harness.running.{module}.awaited_write", lambda _, reads: AwaitedWrite(reads, 5 * SECOND)
+        )
+
+    def after_killing(target, **checker):
+        schedule = [
+            Fault(start_ms=1500, stop_ms=1600, family="kill", shape="explicit", target=target),
+            Fault(start_ms=1550, stop_ms=2000, family="pause", shape="one", target="one", after_write=True),
+        ]
+        spec = RunSpec(nodes=4, seed=1, rate=30, time_limit=3, faults=schedule, options={"checker": checker})
+        return execute(make_plan(spec), tmp_path, report=False), list(read(tmp_path / "history.jsonl"))
+
+    return after_killing
+
+
+def test_the_earlier_fault_lasts_until_the_rest_of_the_cluster_has_written(run):
+    outcome, history = run("leader")
+    kill, pause = faults(history)
+    between = history[kill.start.index : pause.start.index]
+    assert outcome.verdict == "valid"
+    assert any(op.type != "invoke" and op.f in ("write", "cas") for op in between)
+    assert kill.start.time + SECOND // 10 < pause.start.time < kill.stop.time < pause.stop.time
+    assert "late_s" not in outcome.summary
+
+
+@pytest.mark.parametrize(("may_fail", "verdict"), [(2, "invalid"), (1, "unknown")])
+def test_a_cluster_that_never_writes_is_healed_and_does_not_pass(run, may_fail, verdict):
+    outcome, history = run(("n0", "n1"), may_fail=may_fail)
+    [kill] = [fault for fault in faults(history) if fault.start]
+    assert outcome.verdict == verdict
+    assert kill.stop.time - kill.start.time > 5 * SECOND
