@@ -1,6 +1,8 @@
 """Decides whose failure it is, by repeating its schedule on each version and comparing how often they fail.
 
-This is the gate's only such experiment. The simulator and real clusters differ in how they execute a round.
+This is the gate's only such experiment. A *round* is one run in each *arm*: on the base, on the change, and for an
+upgrade on both together. origin.py executes rounds in the simulator, and real/attribution.py on real clusters.
+``Experiment.examine`` collects the evidence, and ``Experiment.origin`` draws the conclusion.
 
 The run that found a failure is not counted, because it was chosen for failing. Every failed run is repeated, even if
 the base is known to have its anomaly: a new defect often shows as the same anomaly as an old one.
@@ -34,6 +36,7 @@ OLD_FAILURES = "the base's own failures can hide a new one; fix them first, or r
 """why a pass is weak"""
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]
+"""What causes a failure: the change, only both versions together, the base too, a lack of CPU; or it is not known."""
 
 
 @dataclass(frozen=True)
@@ -163,9 +166,9 @@ class Experiment(ABC):
         if run.anomalies:
             self._of_base.append(run)
 
-    def base_has(self, case: Case) -> bool:
+    def base_has(self, failure: Identity) -> bool:
         """Return whether any run of the base had this failure, under whichever schedule."""
-        return any(run.has(case.failure) for run in self._of_base)
+        return any(run.has(failure) for run in self._of_base)
 
     def is_accepted(self, case: Case) -> bool:
         return case.failure.name in self._accepted
@@ -200,8 +203,9 @@ class Experiment(ABC):
                 for case in repeated:
                     case.count(runs)
             done += len(rounds)
-        for case in main if self.is_exact else ():
-            case.is_new |= not self.base_has(case)
+        if self.is_exact:  # the failed run is proof enough, however seldom other seeds fail
+            for case in main:
+                case.is_new |= not self.base_has(case.failure)
         if new := [case for case in cases if case.is_new]:
             return new[:1]
         recurring = [case for case in self._unexplained(main, side_effects) if case.total.failed]
@@ -209,8 +213,8 @@ class Experiment(ABC):
 
     def _unexplained(self, main: Sequence[Case], side_effects: Sequence[Case]) -> list[Case]:
         """Return the side effects that the base lacks, although it has the failures that would explain them."""
-        is_old = all(self.base_has(case) and case.schedules for case in main)
-        return [case for case in side_effects if is_old and not self.base_has(case)]
+        is_old = all(self.base_has(case.failure) and case.schedules for case in main)
+        return [case for case in side_effects if is_old and not self.base_has(case.failure)]
 
     def _case(self, failure: Identity, run: Outcome, arms: Sequence[str]) -> Case:
         case = self._cases.setdefault((failure.name, arms), Case(failure, arms))
@@ -228,23 +232,27 @@ class Experiment(ABC):
             return max(self.limits.if_leaning, self.limits.if_unknown)
         if not is_main:
             return 1
-        if case.total.failed[BASE] == case.total.rounds > 1:  # the change cannot fail more often
+        base_always_fails = case.total.rounds > 1 and case.total.failed[BASE] == case.total.rounds
+        if base_always_fails:  # the change cannot fail more often
             return 1
-        if self.base_has(case) or self.is_accepted(case):
+        if self.base_has(case.failure) or self.is_accepted(case):
             latest = case.schedules[-1].failed
             return self.limits.if_unknown if latest[case.arms[-1]] > latest[BASE] else self.limits.if_known
         return ROUNDS_TO_CLEAR if case.is_starved else self.limits.if_unknown
 
+    def _change_fails_alone(self, case: Case) -> bool:
+        """Return whether a new failure needs no node of the base."""
+        if case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING):
+            return True
+        return CHANGE in case.shown and not self.base_has(case.failure)
+
     def origin(self, case: Case) -> Origin:
         """Return a case's origin by all runs so far."""
         if case.is_new:
-            is_own = CHANGE in case.shown and not self.base_has(case)
-            return (
-                "new" if is_own or case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING) else "mixed"
-            )
+            return "new" if self._change_fails_alone(case) else "mixed"
         if case.looks_new:
             return "undecided"
-        if self.base_has(case):
+        if self.base_has(case.failure):
             return "old"
         has_recurred = bool(case.total.failed)
         is_cleared = case.is_starved and not has_recurred and case.total.rounds >= ROUNDS_TO_CLEAR

@@ -1,4 +1,4 @@
-"""Executes the rounds that attribute a simulated failure.
+"""Executes the rounds that attribute a simulated failure. The rule that decides is in attribution.py.
 
 A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. A
 round therefore runs the same schedule with another seed.
@@ -66,12 +66,9 @@ class Origins(Simulated):
     def __init__(self, base: str, *, base_is_complete: bool) -> None:
         super().__init__(base)
         self.base_is_complete = base_is_complete
+        self.has_new = False
         self._verdicts: dict[bytes, bool] = {}
         self._examined: list[Case] = []
-
-    @property
-    def has_new(self) -> bool:
-        return any(self._verdicts.values())
 
     @property
     def undecided(self) -> list[str]:
@@ -82,7 +79,7 @@ class Origins(Simulated):
     def is_new(self, spec: RunSpec, sign: str) -> bool:
         """Return whether the run ``spec``, which fails with ``sign``, counts against the change."""
         if not self.base_is_complete:
-            self._verdicts[b""] = True
+            self.has_new = True
             return True
         key = msgspec.msgpack.encode(spec)
         if key not in self._verdicts:
@@ -91,6 +88,7 @@ class Origins(Simulated):
             cases = self.attribute(failed, ALONE)
             self._examined += cases
             self._verdicts[key] = any(case.is_new for case in cases)
+            self.has_new |= self._verdicts[key]
         return self._verdicts[key]
 
     def fails_on_base(self, spec: RunSpec) -> bool:

@@ -1,4 +1,8 @@
-"""The table of recipes for short runs. CONTRIBUTING.md shows how to add one."""
+"""The table of recipes for short runs. CONTRIBUTING.md shows how to add one.
+
+A seed takes the first row that applies and is chosen. A row's number is its chance, in millionths of the seeds that
+the rows above leave. Most seeds end at ``steps``. Only a gate's hunt uses ``focused`` and ``setting``.
+"""
 
 from __future__ import annotations
 

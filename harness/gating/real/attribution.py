@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from harness.diagnosis.identity import Identity
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline, symptom
 from harness.gating.attribution import (
@@ -64,14 +63,11 @@ class Attribution(Experiment):
         if (
             run.spec.env == "vm"
             and self.has_base
-            and not any(map(self._base_had, map(run.failure, run.anomalies)))
+            and not any(map(self.base_has, map(run.failure, run.anomalies)))
         ):
             self._note(f"trying {run.anomalies[0]} with other timings")
             run = made_frequent(run, self._runs)
         return super().examine(run, arms, same)
-
-    def _base_had(self, failure: Identity) -> bool:
-        return any(run.has(failure) for run in self._of_base)
 
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute as many rounds at once as the machine has room for."""
@@ -127,9 +123,9 @@ class Attribution(Experiment):
         return finding
 
     def _why_undecided(self, case: Case) -> str:
-        if not self.base_has(case) and self.has_base:
+        if not self.base_has(case.failure) and self.has_base:
             return f"This failure is too rare to tell whether it is new: {case.failure}."
-        if not (self.shared and self.base_has(case)):
+        if not (self.shared and self.base_has(case.failure)):
             return f"The base fails without faults, so it cannot show whether this is new: {case.failure}."
         return (
             f"Both versions have this failure, but the base did not run with its own "
