@@ -84,6 +84,7 @@ class RealScheduler(Scheduler):
         """the number of runs of each workload. Those that saturate count apart, so that they get every contention"""
         self._maintenance = MaintenanceTurns()
         self._state = RealState(expiries=dict(prepared.trials.expiries), unproven=self._risky.unproven)
+        self._state.is_saturated = not goal.may_saturate()
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
         self._pass = first_pass.Progress(self.space, self._state.waiting)
@@ -134,7 +135,7 @@ class RealScheduler(Scheduler):
             return self._large_value_trial(search_s)
         room_s = search_s - self.clusters.wait_s()
         state.barred = self._risky.barred()
-        state.is_saturated = self.clusters.is_saturated
+        state.is_saturated = self.clusters.is_saturated or not self._goal.may_saturate()
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
         self._pass.prefer(self._can_begin)
         for seed in range(self._next_seed, self._next_seed + SKIPS_MAX):

@@ -48,7 +48,7 @@ class RealState:
     unproven: set[str] = field(default_factory=set)
     """the fault types under which the system has not started yet"""
     is_saturated: bool = False
-    """whether a run that takes all the CPU that it gets is under way"""
+    """whether there is no room for a run that takes all the CPU that it gets, as when one is under way"""
     load_runs_max: float = math.inf
     spare_s: Callable[[RunSpec], float] = lambda _: math.inf
     """returns the time that the hunt would have left after a run; negative if it would not end in time"""

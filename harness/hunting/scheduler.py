@@ -62,6 +62,8 @@ class Goal(msgspec.Struct, frozen=True):
     """whether a run that fails with this anomaly is such a failure"""
     stops: Callable[[Job | Batch, object], bool] = lambda _job, _result: False
     """is given the result of every run and every batch of short runs, and says whether to generate no more"""
+    may_saturate: Callable[[], bool] = lambda: True
+    """whether a run on a real cluster may now take all the CPU time that it gets"""
 
 
 ANY_FAILURE = Goal()

@@ -23,12 +23,10 @@ from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
-from harness.hunting import load, sweeps
 from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.orchestration import open_runner
 from harness.hunting.real_recipes import OF_A_GATE
 from harness.hunting.real_scheduler import RealScheduler
-from harness.hunting.recipe import Recipe
 from harness.hunting.scheduler import Bounds, Goal
 from harness.planning.upgrades import is_upgrade
 from harness.storage.store import Store
@@ -42,8 +40,6 @@ START_S = 30.0
 """the next run may take this much longer than twice the last"""
 HUNT_SHARE = 0.5
 """the least share of the budget in which the hunt has clusters"""
-SATURATING = (load.LOAD, sweeps.HOLD_SWEEP)
-"""the recipes whose runs take all the CPU time that they get"""
 
 
 class RealHunt:
@@ -61,9 +57,10 @@ class RealHunt:
         space = replace(space, base=bench.subject.marked(space.base))
         bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
         progress = QuietProgress(space, console(), bounds.seconds)
-        goal = Goal(is_wanted=lambda _spec, _sign: False, stops=self._stops)
-        recipes = [self._patient(recipe) if recipe.name in SATURATING else recipe for recipe in OF_A_GATE]
-        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=recipes)
+        goal = Goal(
+            is_wanted=lambda _spec, _sign: False, stops=self._stops, may_saturate=lambda: self.may_saturate
+        )
+        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
         self._extra_time = ExtraTime(self.scheduler)
@@ -75,9 +72,6 @@ class RealHunt:
         self._examined: list[Future[None]] = []
         machine = self._runner.machine = bench.runs.machine
         machine.limit, machine.on_wait = self.scheduler.clusters.limit, self._make_up_for
-
-    def _patient(self, recipe: Recipe) -> Recipe:
-        return recipe._replace(applies=lambda draft: self.may_saturate and recipe.applies(draft))
 
     def run(self, copies: Copies | None) -> None:
         """Hunt, and wait until the failures are attributed."""
