@@ -1,4 +1,4 @@
-"""What all comparisons of costs share: pairs of runs of a setup, and their results."""
+"""What all comparisons of costs share: pairs of runs of a setup, the loop that runs them, and their results."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from harness.campaigns.jobs import Failure
 from harness.comparing import sentences
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_THE_GATE, RESOURCES, Metric
-from harness.comparing.sequential import LOOKS
+from harness.comparing.sequential import LOOKS, Pair
 from harness.gating.answers import Place
 from harness.gating.resources.long_runs import Usage
 from harness.gating.scenarios import Key, Measurements
@@ -96,7 +97,7 @@ class Trial(ABC, Generic[M]):
 
     setup: Setup
     measure: Callable[[RunSpec, str, str], tuple[M, M]]
-    """runs a pair in a worker, given the run, the scenario and the base"""
+    """runs a pair, given the run, the scenario and the base"""
     tolerances: Mapping[str, float]
     """the percentages that the user has set"""
     pairs: dict[int, tuple[M, M]] = field(default_factory=dict)
@@ -106,14 +107,14 @@ class Trial(ABC, Generic[M]):
     results: dict[Key, Result] = field(default_factory=dict)
     error: str = ""
     is_optional: bool = False
-    """whether the change can pass although this setup was not measured"""
+    """whether the change can pass without the pairs that are still wanted"""
     suffix: str = ""
     """gives its pairs their own names and seeds, if another setup differs only in its settings"""
 
     @property
-    @abstractmethod
     def urgency(self) -> tuple[int, int]:
         """The trial with the lowest gets the next pair."""
+        return 0, 0
 
     @abstractmethod
     def add(self, number: int, pair: tuple[M, M]) -> None:
@@ -129,6 +130,50 @@ class Trial(ABC, Generic[M]):
     def stall(self, side: int) -> str:
         """Return why the first run of a version that stalled did so."""
         return next((pair[side].stall for _, pair in sorted(self.pairs.items()) if pair[side].stall), "")
+
+
+Turn = tuple[Trial[Any], int]
+"""a trial, and the number of one of its pairs"""
+NextTurn = Callable[[], Turn | None]
+Ended = tuple[Turn, tuple[Any, Any] | Failure | None]
+"""a turn with its measurements; None if the time ran out"""
+
+
+def run_pairs(
+    trials: Sequence[Trial[Any]],
+    may_begin: Callable[[Trial[Any]], bool],
+    execute: Callable[[NextTurn], Iterable[Ended]],
+    after_pair: Callable[[], None] = lambda: None,
+) -> None:
+    """Give the trials the pairs that they want. ``execute`` asks for the next turn whenever it has room for one."""
+
+    def next_turn() -> Turn | None:
+        waiting = [trial for trial in trials if trial.begun < trial.wanted and may_begin(trial)]
+        if not waiting:
+            return None
+        trial = min(waiting, key=lambda trial: trial.urgency)
+        trial.begun += 1
+        return trial, trial.begun - 1
+
+    for (trial, number), pair in execute(next_turn):
+        if isinstance(pair, Failure):
+            trial.error, trial.wanted = pair.message, 0
+        elif pair is not None:
+            trial.add(number, pair)
+            after_pair()
+
+
+Series = dict[Key, list[Pair]]
+
+
+def series_of(pairs: Sequence[tuple[Measurements, Measurements]]) -> Series:
+    """Return the values that both runs of a pair have, by metric and circumstances."""
+    series: Series = {(STALLS, ""): [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
+    for old, new in pairs:
+        for key, value in old.values.items():
+            if key in new.values:
+                series.setdefault(key, []).append((value, new.values[key]))
+    return series
 
 
 Ranking = Mapping[str, Sequence[Result]]

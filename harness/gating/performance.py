@@ -24,7 +24,19 @@ from harness.errors import UsageError, one_line
 from harness.gating import cost_trials
 from harness.gating.acceptance import Acceptance
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.cost_trials import HEADINGS, STALLS, WORSE, Ranking, Result, Trial, with_floor
+from harness.gating.cost_trials import (
+    HEADINGS,
+    STALLS,
+    WORSE,
+    Ended,
+    NextTurn,
+    Ranking,
+    Result,
+    Series,
+    Trial,
+    Turn,
+    with_floor,
+)
 from harness.gating.edits import Edit
 from harness.gating.rejections import Response, new_rejections
 from harness.gating.resources import comparison as resources
@@ -55,7 +67,6 @@ COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes"
 
 T = TypeVar("T")
 Pair = tuple[Measurements, Measurements]
-Series = dict[Key, list[sequential.Pair]]
 
 
 @dataclass(eq=False, kw_only=True)
@@ -89,7 +100,7 @@ class _ShortTrial(Trial[Measurements]):
         pairs = [self.pairs[number] for number in sorted(self.pairs)]
         last = last or len(pairs) >= LOOKS[-1]
         is_identical = all(old.digest == new.digest for old, new in pairs)
-        series, sure = _series(pairs), sequential.level(SERIES_MAX * len(self.peers))
+        series, sure = cost_trials.series_of(pairs), sequential.level(SERIES_MAX * len(self.peers))
         compared = [key for key in series if key[0] in METRICS]
         self._looks_worse = False
         rejections = new_rejections(self._responses(0), self._responses(1))
@@ -167,35 +178,33 @@ def answer(
 
 
 def _run_pairs(inquiry: Inquiry, trials: Sequence[Trial[Any]], after_pair: Callable[[], None]) -> None:
-    """Give the trials the pairs that they want, while there is time."""
-    running: dict[str, tuple[Trial[Any], int]] = {}
+    """Run the trials' pairs in the workers, while there is time."""
+    running: dict[str, Turn] = {}
     stress_s, stress_until = STRESS_SHARE * inquiry.left_s(), math.inf
 
-    def next_pair() -> Batch | None:
+    def may_begin(trial: Trial[Any]) -> bool:
+        is_late = trial.is_optional and not trial.begun and time.monotonic() > stress_until
+        return inquiry.left_s() > 0 and not is_late
+
+    def job_of(turn: Turn | None) -> Batch | None:
         nonlocal stress_until
-        waiting = [trial for trial in trials if trial.begun < trial.wanted]
-        if time.monotonic() > stress_until:
-            waiting = [trial for trial in waiting if trial.begun or not trial.is_optional]
-        if not waiting or inquiry.left_s() <= 0:
+        if turn is None:
             return None
-        trial = min(waiting, key=lambda trial: trial.urgency)
+        trial, number = turn
         if trial.is_optional:
             stress_until = min(stress_until, time.monotonic() + stress_s)
-        name = f"{trial.setup}, pair {trial.begun}{trial.suffix}"
-        running[name] = trial, trial.begun
-        trial.begun += 1
+        name = f"{trial.setup}, pair {number}{trial.suffix}"
+        running[name] = turn
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
         measured = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
         return Batch(name, partial(_pair, measured, inquiry.left_s()), spec)
 
+    def execute(next_turn: NextTurn) -> Iterator[Ended]:
+        for job, pair in results(pool, lambda: job_of(next_turn())):
+            yield running.pop(job.name), pair
+
     with inquiry.pool() as pool:
-        for batch, pair in results(pool, next_pair):
-            trial, number = running.pop(batch.name)
-            if isinstance(pair, Failure):
-                trial.error, trial.wanted = pair.message, 0
-            elif pair is not None:
-                trial.add(number, pair)
-                after_pair()
+        cost_trials.run_pairs(trials, may_begin, execute, after_pair)
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
@@ -214,16 +223,6 @@ def _pair(measured: Callable[[], T], left_s: float) -> T | Failure | None:
         return Failure(str(e), "")
     except Exception as e:  # noqa: BLE001  such as an error in a function of the protocol's description
         return Failure(one_line(f"{type(e).__name__}: {e}"), "")
-
-
-def _series(pairs: list[Pair]) -> Series:
-    """Return the values that both runs of a pair have, by metric and circumstances."""
-    series: Series = {(STALLS, ""): [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
-    for old, new in pairs:
-        for key, value in old.values.items():
-            if key in new.values:
-                series.setdefault(key, []).append((value, new.values[key]))
-    return series
 
 
 def _fields(system: SystemUnderTest) -> int:

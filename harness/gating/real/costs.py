@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -16,10 +16,24 @@ from harness.errors import UsageError
 from harness.gating import skipped
 from harness.gating.acceptance import Acceptance
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.cost_trials import HEADINGS, UNDECIDED, WORSE, Result, ranked, with_floor
+from harness.gating.cost_trials import (
+    HEADINGS,
+    UNDECIDED,
+    WORSE,
+    Ended,
+    NextTurn,
+    Result,
+    Trial,
+    ranked,
+    run_pairs,
+    series_of,
+    with_floor,
+)
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
 from harness.gating.rejections import Response, new_rejections, responses
+from harness.gating.scenarios import Measurements
+from harness.gating.setups import Setup
 from harness.gating.slowdowns import slowdowns
 from harness.hunting.load import PATIENCE_S
 from harness.hunting.space import SearchSpace
@@ -40,7 +54,24 @@ PAIRS_MIN, PAIRS_MAX = LOOKS[0], 24
 RUN_S = 5.0
 CALM = "without faults"
 
-Pairs = Sequence[tuple[Run, Run]]
+Pair = tuple[Measurements, Measurements]
+
+
+class _RealTrial(Trial[Measurements]):
+    """Real runs, which are few, so that every pair is followed by a rank test of all metrics."""
+
+    @property
+    def served(self) -> list[Pair]:
+        return [(old, new) for old, new in self.pairs.values() if not (old.stall or new.stall)]
+
+    def add(self, number: int, pair: Pair) -> None:
+        self.pairs[number] = pair
+        results = _results(self.served, DECIDING, self.tolerances)
+        self.results = {(result.metric, ""): result for result in results}
+        unsure = [result for result in results if result.outcome == UNDECIDED]
+        has_enough = len(self.pairs) >= PAIRS_MIN
+        self.is_optional = has_enough and not any(map(_looks_worse, unsure))
+        self.wanted = 0 if has_enough and results and not unsure else PAIRS_MAX
 
 
 def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
@@ -62,29 +93,36 @@ def answer(
     inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float], accepting: Collection[Acceptance] = ()
 ) -> Answer:
     """Run pairs until every metric is decided or the time is up. One that looks worse may take longer."""
-    tolerances = {**TOLERANCES, **tolerances}
-    for number in range(len(bench.without_faults), PAIRS_MAX):
-        results = _results(_measured(bench.without_faults), DECIDING, tolerances)
-        unsure = [result for result in results if result.outcome == UNDECIDED]
-        is_needed = number < PAIRS_MIN or any(map(_looks_worse, unsure))
-        is_useful = inquiry.left_s() > 0 and (bool(unsure) or not results)
-        if not (is_needed or is_useful) or bench.has_failed or not bench.runs.has_time():
-            break
-        add_pair(bench, inquiry.seed + number)
+
+    def measure(spec: RunSpec, _scenario: str, _base: str) -> Pair:
+        bench.without_faults.append(bench.pair(spec))
+        return _measured(*bench.without_faults[-1])
+
+    def may_begin(trial: Trial[Measurements]) -> bool:
+        is_late = trial.is_optional and inquiry.left_s() <= 0
+        return bench.runs.has_time() and not (is_late or bench.has_failed)
+
+    def execute(next_turn: NextTurn) -> Iterator[Ended]:
+        for trial, number in iter(next_turn, None):
+            yield (trial, number), trial.measure(replace(spec, seed=spec.seed + number), CALM, inquiry.base)
+
+    spec = cost_run(bench.prepared.space, inquiry.seed, counts_syncs=bench.counts_syncs)
+    trial = _RealTrial(
+        Setup(CALM, spec), measure, {**TOLERANCES, **tolerances}, begun=len(bench.without_faults)
+    )
+    for number, runs in enumerate(bench.without_faults):
+        trial.add(number, _measured(*runs))
+    run_pairs([trial], may_begin, execute)
     if bench.has_failed:
         return skipped.after_failure()
-    pairs = _measured(bench.without_faults)
-    results = _results(pairs, DECIDING, tolerances)
-    found = _answer(pairs, bench.under_kills, results)
-    if worse := [result for result in results if result.outcome == WORSE]:
+    found = _answer(trial, [_measured(*runs) for runs in bench.under_kills])
+    if worse := [result for result in trial.results.values() if result.outcome == WORSE]:
+        pairs = [runs for runs in bench.without_faults if all(map(_has_served, runs))]
         rejections = new_rejections(*map(_responses, zip(*pairs, strict=True)))
         ranking = ranked(result._replace(rejections=rejections) for result in worse)
         found.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
-    if len(pairs) < PAIRS_MIN:
-        idle = (run for pair in bench.without_faults for run in pair if not _has_served(run))
-        trouble = next(
-            (run.why or "no request was served" for run in idle), "time ran out; allow more --minutes"
-        )
+    if len(trial.served) < PAIRS_MIN:
+        trouble = trial.stall(0) or trial.stall(1) or "time ran out; allow more --minutes"
         found.undecided = f"a pass needs {PAIRS_MIN} pairs of runs, but {trouble}"
     return found
 
@@ -93,19 +131,21 @@ def _has_served(run: Run) -> bool:
     return "latency_p50" in run.figures
 
 
-def _measured(pairs: Pairs) -> Pairs:
-    return [pair for pair in pairs if all(map(_has_served, pair))]
+def _measured(base: Run, change: Run) -> Pair:
+    def of_run(run: Run) -> Measurements:
+        stall = "" if _has_served(run) else run.why or "no request was served"
+        return Measurements({(name, ""): value for name, value in run.figures.items()}, stall, digest=0)
+
+    return of_run(base), of_run(change)
 
 
 def _results(
-    pairs: Pairs, names: Iterable[str], tolerances: Mapping[str, float], where: str = CALM
+    pairs: Sequence[Pair], names: Iterable[str], tolerances: Mapping[str, float], where: str = CALM
 ) -> list[Result]:
     """Compare those of the metrics that were measured in both versions."""
-    found = []
+    series, found = series_of(pairs), []
     for name in names:
-        source = SOURCES.get(name, name)
-        measured = (pair for pair in pairs if all(source in run.figures for run in pair))
-        if values := [(base.figures[source], change.figures[source]) for base, change in measured]:
+        if values := series.get((SOURCES.get(name, name), "")):
             metric = with_floor(name)
             tested = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
             found.append(Result.of(tested, where))
@@ -124,12 +164,13 @@ def _responses(runs: Iterable[Run]) -> Counter[Response]:
     return counts
 
 
-def _answer(pairs: Pairs, under_kills: Pairs, results: Sequence[Result]) -> Answer:
+def _answer(trial: _RealTrial, under_kills: Sequence[Pair]) -> Answer:
     """Return the summary and the table, and say what is still open."""
+    pairs, results = trial.served, trial.results.values()
     measured = [result.metric for result in results]
     absent = [name for name in DECIDING if name not in measured]
     rest = f"; not measured: {', '.join(absent)}" if absent else ""
-    runs_of = f"{count(len(pairs), 'pair')} of runs" + (f" of {pairs[0][0].spec.workload}" if pairs else "")
+    runs_of = f"{count(len(pairs), 'pair')} of runs" + (f" of {trial.setup.spec.workload}" if pairs else "")
     found = Answer(summary=f"Compared {listing(measured) or 'nothing'} in {runs_of}{rest}.")
     found.table = [HEADINGS, *(result.row() for result in results)]
     shown = _results(pairs, ["latency_p99"], {}) + _results(under_kills, ["failover", "gap"], {}, "restarts")
