@@ -368,7 +368,7 @@ class System(msgspec.Struct, frozen=True):
     """
     overload: Mapping[str, Sequence[Any]] | None = None
     """setting -> values with which nodes soon work off a thousand requests. Hunts choose among them, in place of the
-    ``small`` limits, for runs with ``request:burst`` or hundreds of items. None: there are no such runs
+    ``small`` limits, for runs with ``request:burst``. None: there are no such runs
     """
     _aliased: tuple[Any, ...] = ()
 

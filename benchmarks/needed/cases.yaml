@@ -26,7 +26,6 @@ unproven:
   - setting
   - tamper
   - mixed-sizes
-  - many-items
   - large-values
   - drift
   - flood

@@ -1,4 +1,4 @@
-"""Generates the short runs that reach limits of number and size: bursts, many items, and values of mixed sizes."""
+"""Generates the short runs that reach limits of number and size: bursts, and values of mixed sizes."""
 
 from __future__ import annotations
 
@@ -23,10 +23,6 @@ from workloads import registry as workloads
 
 BURSTS = ((80, 6), (140, 5), (270, 4), (520, 1), (1_050, 1))
 """pairs: the requests of a burst, just above the usual limits, and their weight"""
-ITEMS, CLIENTS, AT_ONCE = (150, 150, 300), "12n", 30
-"""the operations of a run with many items, its clients, and how many of them send at once"""
-GROWING = ("g-set", "broadcast", "kafka", "or-set")
-"""the workloads whose data grows, and takes few final reads"""
 MEDIUM_SIZES = (300, 3_000, 9_000, 20_000)
 """sizes of values that need no longer timeouts"""
 
@@ -88,20 +84,6 @@ def overloaded_run(draft: Draft, draws: Stream) -> RunSpec:
         parameters={"clients": count, "keys": draws.choice((0, 1, count, count, count))},
     )
     return replace(spec, faults=sorted([*spec.faults, burst], key=lambda fault: fault.start_ms))
-
-
-def run_with_many_items(draft: Draft, draws: Stream) -> RunSpec | None:
-    """Generate a run whose history has hundreds of elements or messages before a catch-up or a restart."""
-    names = [name for name in draft.space.workloads if name in GROWING]
-    if not names:
-        return None
-    spec = _with_absence(replace(_roomy(draft.space, draws), workloads=[draws.choice(names)]), draft, draws)
-    known = {option.name for option in workloads.get(spec.workload).options}
-    seldom = {name: 3 for name in ("read_percent", "poll_percent", "commit_percent") if name in known}
-    burst = draft.space.base.options.get("burst", AT_ONCE)
-    options = spec.options | {"burst": burst, "workload": seldom | spec.options["workload"]}
-    rate = round(draws.choice(ITEMS) / spec.time_limit, 3)
-    return replace(spec, rate=rate, concurrency=CLIENTS, options=options)
 
 
 def run_with_mixed_sizes(draft: Draft, draws: Stream) -> RunSpec | None:

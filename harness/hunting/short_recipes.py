@@ -12,7 +12,6 @@ from harness.hunting.generate_loaded_run import (
     may_be_overloaded,
     may_have_mixed_sizes,
     overloaded_run,
-    run_with_many_items,
     run_with_mixed_sizes,
 )
 from harness.hunting.generate_short_run import FRESH_RECIPES
@@ -48,7 +47,6 @@ RECIPES = (
     Recipe("focused", _focused, focused_ppm, stream="derive"),
     Recipe("setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings)),
     Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS),
-    Recipe("many-items", run_with_many_items, 8_000, may_be_overloaded, sets=CLIENTS),
     Recipe("mixed-sizes", run_with_mixed_sizes, 40_000, may_have_mixed_sizes, sets=CLIENTS),
     Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space)),
     Recipe("steps", stepped_run, stepped_ppm, may_be_stepped, sets=CLIENTS),

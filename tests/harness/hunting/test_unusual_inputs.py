@@ -23,7 +23,7 @@ from nodes.systems import RAFT, SYSTEMS
 from tests.sample_size import sized
 
 BRIEF = RunSpec(nodes=1, seed=1, rate=40, time_limit=1, quiet=0.0, concurrency=2, nemesis=[])
-LOADED = [recipe for recipe in RECIPES if recipe.name in ("overload", "many-items", "mixed-sizes")]
+LOADED = [recipe for recipe in RECIPES if recipe.name in ("overload", "mixed-sizes")]
 
 
 def recorded(spec, on_step=None):
