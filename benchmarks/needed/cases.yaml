@@ -12,7 +12,7 @@ cases:
 # Why it stays without a case.
 exempt:
   fresh: takes the seeds that no other short recipe takes
-  faults: takes the seeds that no other long recipe takes
+  faults: is the only recipe for long runs
   steady load: defines the released metrics per operation
   idle: alone measures idle_messages, idle_bytes and idle_syncs
   failover: alone measures failover
@@ -28,10 +28,6 @@ unproven:
   - mixed-sizes
   - large-values
   - drift
-  - flood
-  - write-flood
-  - replacement
-  - slow-network
   - heavy load
   - slow node
   - restart

@@ -73,7 +73,7 @@ def batch(
     ``corpus`` is that of the batch before, if this one continues a series. No run begins after ``limit_s``.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
-    burst or a large state reaches.
+    large state reaches.
 
     With the version ``base``, many runs are directed at what has changed since then (focus.py).
     """

@@ -5,6 +5,7 @@ All times are multiples of the system's recovery time. The faults are part of th
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from copy import copy
 from functools import cache, partial
@@ -12,7 +13,7 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import SLOWER, client_timeout_s, deaths, replaces
+from harness.hunting.generate_long_run import client_timeout_s
 from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.space import SearchSpace
 from harness.planning.node_settings import random_node_settings
@@ -29,7 +30,7 @@ from nemeses.aiming import without_leader
 from nemeses.draws import weighted
 from nemeses.family import MESSAGES, TIMELY_MESSAGES, Shape, Slot
 from nemeses.fault import Fault
-from nemeses.permanent import permanent_faults
+from nemeses.permanent import permanent_faults, successive_deaths
 from nemeses.types import request, step
 from nemeses.types.clock import within_drift
 from nemeses.types.disk import LOST_SNAPSHOTS
@@ -93,6 +94,10 @@ DELAY_US_MAX = 1_000_000
 PERMANENT_PPM = 300_000
 REPLACED_PPM = 40_000
 """the share of the runs in which members die in turn, if the system replaces them. They take far longer"""
+DEATHS_MAX = 4
+"""the most members that die in turn"""
+SLOWER = (4, 8)
+"""how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
 SESSION_S_MIN = 600
 """clients retry only if sessions last at least this long"""
 KEY_OPTIONS = ("keys", "key_count")
@@ -143,6 +148,26 @@ def usual_short_run(space: SearchSpace, streams: Streams) -> RunSpec:
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0)) * recovery_s), 3),
         options=options,
     )
+
+
+def replaces(space: SearchSpace) -> bool:
+    """Return whether the hunt may kill more nodes for good than may fail at once."""
+    return space.system.replacement_s is not None and not space.system.groups and "kill" in space.faults
+
+
+def deaths(space: SearchSpace, spec: RunSpec, draws: Stream, calm_ms: int) -> list[Fault]:
+    """Draw more permanent kills than the system tolerates at once, after ``calm_ms``; none if it has no spares."""
+    system, config = space.system, spec.options.get("config", {})
+    assert system.replacement_s is not None
+    most = min(
+        DEATHS_MAX, system.may_replace(spec.nodes, config) + system.may_fail(spec.nodes), spec.nodes - 2
+    )
+    if most <= system.may_fail(spec.nodes):
+        return []
+    count = max(draws.between(system.may_fail(spec.nodes) + 1, most) for _ in range(2))
+    replacement_ms = math.ceil(1000 * system.replacement_s(spec.nodes, config))
+    # A new cluster may still be adding its members.
+    return successive_deaths(draws, count, calm_ms + replacement_ms // 4, replacement_ms, system.has_leader)
 
 
 def _may_have_long_tail(draft: Draft) -> bool:

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import ROUNDS, SLOWER
-from harness.hunting.generate_short_run import ShortSchedule, cluster_size, short_run, short_settings
+from harness.hunting.generate_long_run import ROUNDS
+from harness.hunting.generate_short_run import SLOWER, ShortSchedule, cluster_size, short_run, short_settings
 from harness.hunting.recipe import Draft
 from harness.planning.random_streams import Stream
 from harness.planning.run_options import LINK_BYTES_S, VALUE_BYTES

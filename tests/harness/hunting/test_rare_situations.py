@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space, tried
 from harness.planning.plan import make_plan
@@ -40,8 +39,7 @@ def test_nodes_of_the_hybrid_leave(shape):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("generate", [short_run, drawn])
-def test_voters_of_the_hybrid_die_in_turn_and_are_replaced(generate):
+def test_voters_of_the_hybrid_die_in_turn_and_are_replaced():
     def replaced_for_good(spec):
         events = executed(spec)
         last = {node: kind for node, kind, _ in events if kind in ("started", "killed")}
@@ -51,7 +49,7 @@ def test_voters_of_the_hybrid_die_in_turn_and_are_replaced(generate):
             if kind == "replacing" and last[data["voter"]] == "killed"
         }
 
-    runs = generated(generate, HYBRID, lambda spec: sum(fault.permanent for fault in spec.faults) > 2)
+    runs = generated(short_run, HYBRID, lambda spec: sum(fault.permanent for fault in spec.faults) > 2)
     assert any(len(replaced_for_good(spec)) >= 2 for spec in runs)
 
 
