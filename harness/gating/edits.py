@@ -117,11 +117,17 @@ def is_docstring(node: ast.AST) -> bool:
     return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
 
 
-def _header(node: ast.AST, position: str) -> Statement:
+def without_blocks(node: ast.AST) -> ast.AST:
+    """Return the header of a compound statement, or a simple statement as it is."""
     bare = copy(node)
     for block in BLOCKS:
         if hasattr(bare, block):
             setattr(bare, block, [])
+    return bare
+
+
+def _header(node: ast.AST, position: str) -> Statement:
+    bare = without_blocks(node)
     located = [part for part in ast.walk(bare) if hasattr(part, "lineno")]
     first = getattr(node, "lineno", None) or min(getattr(part, "lineno", 0) for part in located)
     is_compound = any(getattr(node, block, None) for block in BLOCKS)

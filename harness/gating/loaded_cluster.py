@@ -16,7 +16,7 @@ from harness.planning.plan import Plan
 from harness.planning.random_streams import Stream, mix
 from harness.planning.spec import MS, SECOND
 from harness.running import phases, requests
-from harness.running.client_threads import TXN, Interpreter
+from harness.running.client_threads import Interpreter, is_read
 from harness.running.online_checking import Until
 from harness.sim.cluster import SimCluster, link_maker
 from harness.sim.node import SimNode
@@ -164,15 +164,12 @@ class LoadedCluster:
         if op.type == "invoke":
             self._began[op.process] = op
         elif op.process in self._began:
-            self._done.append(done := Done(self._began.pop(op.process), op, self._is_read(op)))
+            self._done.append(
+                done := Done(self._began.pop(op.process), op, is_read(op, self.planned.workload))
+            )
             if self._written_ns is None and op.type == "ok" and not done.is_read:
                 self._written_ns = op.time
         return op
-
-    def _is_read(self, op: Op) -> bool:
-        if op.f == TXN and isinstance(op.value, list):
-            return all(isinstance(part, list) and part[:1] == ["r"] for part in op.value)
-        return op.f in self.planned.workload.reads
 
     def check(self) -> None:
         """Raise StallError if a node has crashed or has caused a message storm."""
@@ -266,7 +263,7 @@ class LoadedCluster:
         self._done, self._written_ns = [], None
 
         def wanted(op: Op) -> bool:
-            return not (only_writes and self._is_read(op))
+            return not (only_writes and is_read(op, self.planned.workload))
 
         end = self.cluster.now() + 2 * self.patience_ns
         paced = _Paced(

@@ -12,6 +12,7 @@ from coverage import Coverage
 
 from harness.campaigns.hunt_coverage import CodeCoverage, Unreached
 from harness.hunting.space import SearchSpace
+from harness.planning.renames import functions
 
 Arcs = dict[str, set[tuple[int, int]]]
 """file, relative to the root of its package -> the (from, to) pairs of lines that were executed"""
@@ -74,7 +75,8 @@ def analysed(files: Mapping[str, Path], arcs: Arcs, runs: int) -> CodeCoverage:
     for name, path in used.items():
         _, statements, _, missing, _ = meter.analysis2(str(path))
         exits, absent = meter.branch_stats(str(path)), frozenset(missing)
-        for function, body in _functions(ast.parse(path.read_bytes())):
+        for function, node in functions(ast.parse(path.read_bytes())):
+            body = range(node.body[0].lineno, (node.end_lineno or node.lineno) + 1)
             lines = [line for line in statements if line in body]
             unreached = [line for line in lines if line in absent]
             forks = {line: exits[line] for line in lines if line in exits}
@@ -86,12 +88,3 @@ def analysed(files: Mapping[str, Path], arcs: Arcs, runs: int) -> CodeCoverage:
             if unreached or one_way:
                 found.unreached.append(Unreached(name, function, unreached, one_way))
     return found
-
-
-def _functions(scope: ast.Module | ast.ClassDef, prefix: str = "") -> Iterator[tuple[str, range]]:
-    """Yield the qualified name of each function and method, with the lines of its body."""
-    for node in scope.body:
-        if isinstance(node, ast.ClassDef):
-            yield from _functions(node, f"{prefix}{node.name}.")
-        elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            yield prefix + node.name, range(node.body[0].lineno, (node.end_lineno or node.lineno) + 1)

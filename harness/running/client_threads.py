@@ -29,6 +29,12 @@ PROMPT_DRAWS = 8
 """how many operations ``prompt`` draws from the generator in search of a read, or of one that is not"""
 
 
+def is_read(op: Op, workload: Workload) -> bool:
+    if op.f == TXN and isinstance(op.value, list):
+        return all(isinstance(part, list) and part[:1] == ["r"] for part in op.value)
+    return op.f in workload.reads
+
+
 class Interpreter:
     """An executor of one workload's operations. Client state persists between calls to ``run``."""
 
@@ -123,16 +129,11 @@ class Interpreter:
             op, after = generator.op(context) or (PENDING, generator)
             if op is PENDING or op.type != "invoke":
                 break
-            if self._is_read(op) == read or not (self._workload.reads or op.f == TXN):
+            if is_read(op, self._workload) == read or not (self._workload.reads or op.f == TXN):
                 self._generator = after.update(context, self._begin(op, now, may_start=False))
                 self.wake()
                 return True
         return False
-
-    def _is_read(self, op: Op) -> bool:
-        if op.f == TXN and isinstance(op.value, list):
-            return all(isinstance(part, list) and part[:1] == ["r"] for part in op.value)
-        return op.f in self._workload.reads
 
     def wake(self) -> None:
         """Make ``run`` ask the generator again."""
@@ -196,6 +197,6 @@ class Interpreter:
         self._recorder.record(completion)
         if self._routing is not None:
             self._routing.completed(thread, completion)
-        if self.on_write is not None and completion.type == "ok" and not self._is_read(op):
+        if self.on_write is not None and completion.type == "ok" and not is_read(op, self._workload):
             self.on_write(completion.node or "")
         self._done.put((thread, completion))

@@ -59,13 +59,10 @@ def file_sha256(path: Path) -> str:
     """Return the hex SHA-256 of a file, or ``""`` if there is none."""
     if not path.is_file():
         return ""
-    from hashlib import sha256  # noqa: PLC0415 (it loads OpenSSL, and few commands need it)
+    from hashlib import file_digest  # noqa: PLC0415 (it loads OpenSSL, and few commands need it)
 
-    digest = sha256()
     with path.open("rb") as file:
-        while block := file.read(1 << 20):
-            digest.update(block)
-    return digest.hexdigest()
+        return file_digest(file, "sha256").hexdigest()
 
 
 def cached_sha256(path: str) -> str:

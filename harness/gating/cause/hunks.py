@@ -15,7 +15,7 @@ from difflib import SequenceMatcher
 from typing import Any
 
 from harness.gating.answers import Place
-from harness.gating.edits import BLOCKS, TOP_LEVEL, Function, is_docstring
+from harness.gating.edits import BLOCKS, TOP_LEVEL, Function, is_docstring, without_blocks
 from harness.planning.renames import adopt_names, functions, names_in
 
 FIELDS = "<fields>"
@@ -150,7 +150,7 @@ class Change:
         return name in self._used[is_new] and name not in self._used[not is_new] and not is_required_field
 
     def _compound(self, old: Any, new: Any, name: str, *, is_in_body: bool) -> _Compound:
-        compound, before, after = _Compound(new), _bare(old), _bare(new)
+        compound, before, after = _Compound(new), without_blocks(old), without_blocks(new)
         line = self._place([after], 1).first
         if ast.dump(before) != ast.dump(after):
             compound.header = self._hunk(name, [before], [after], line, is_in_body=is_in_body)
@@ -234,16 +234,7 @@ def _is_bare(node: Any) -> bool:
     return _is_compound(node) and not any(getattr(node, block, None) for block in BLOCKS)
 
 
-def _bare(node: Any) -> Any:
-    """Return the header of a compound statement, or a simple statement as it is."""
-    bare = copy(node)
-    for block in BLOCKS:
-        if hasattr(bare, block):
-            setattr(bare, block, [])
-    return bare
-
-
-_LIKENESS = (ast.dump, lambda node: ast.dump(_bare(node)), lambda node: type(node).__name__)
+_LIKENESS = (ast.dump, lambda node: ast.dump(without_blocks(node)), lambda node: type(node).__name__)
 
 
 def _rendered(pieces: list[Any], reverted: Collection[Hunk], switched: Collection[Hunk]) -> list[Any]:
