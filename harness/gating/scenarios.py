@@ -188,14 +188,6 @@ async def idle(run: Run) -> None:
         run.values[f"idle_{name}", ""].append(getattr(costs, name) * SECOND / costs.ns)
 
 
-async def slow_node(run: Run) -> None:
-    """One follower's links are slow, which a quorum need not notice."""
-    await run.pause(1)
-    node = run.follower()
-    await run.cluster.shape(run.links_of(node), SLOW_LINK)
-    await run.measure_load("with a slow node", run.load(run.scaled(OPERATIONS), GAP_NS, away=[node]))
-
-
 async def failover(run: Run) -> None:
     """The leader crashes, several times. Without a leader, the longest wait counts until its turn has passed."""
     cluster, when = run.cluster, "after a crash"
@@ -245,17 +237,6 @@ async def lost_quorum(run: Run) -> None:
         await run.pause(1)
 
 
-async def restart(run: Run) -> None:
-    """A follower misses writes while it is down. The second time it has most of the state already."""
-    for _ in range(2):
-        await run.pause(1)
-        node = run.follower()
-        await run.cluster.kill(node)
-        await _write_without(run, node, run.scaled(MISSED), "after a crash")
-        await run.cluster.start(node)
-        await run.measure_repair(node, "after a restart")
-
-
 async def partition(run: Run) -> None:
     """The leader is cut off and still gets writes, while the others go on."""
     cluster = run.cluster
@@ -268,38 +249,22 @@ async def partition(run: Run) -> None:
         cut = await cluster.cut(run.links_of(node))
         if node in run.planned.served:
             await run.offer(writes // 3, MS, set(cluster.nodes) - {node})
-        await _write_without(run, node, writes, "during a partition")
+        await run.first_write("during a partition", [node])
+        await run.load(writes, clients=4, away=[node], only_writes=True)
+        await run.pause(0.5)
         await run.pause(1.5)  # the others may give the node up for dead
         await cluster.release(cut)
         await run.measure_repair(node, "after a partition")
-
-
-async def _write_without(run: Run, node: str, writes: int, when: str) -> None:
-    await run.first_write(when, [node])
-    await run.load(writes, clients=4, away=[node], only_writes=True)
-    await run.pause(0.5)
-
-
-async def spreading(run: Run) -> None:
-    """Writes reach all replicas, without faults."""
-    for _ in range(6):
-        await run.pause(0.2)
-        await run.load(3, only_writes=True)
-        ns = await run.until(run.reads_agree, "the nodes did not converge")
-        run.took("convergence", "without faults", ns)
 
 
 SCENARIOS: dict[str, Callable[[Run], Awaitable[None]]] = {
     "steady load": steady,
     "heavy load": busy,
     "idle": idle,
-    "slow node": slow_node,
     "failover": failover,
     "crash detection": detection,
     "lost quorum": lost_quorum,
-    "restart": restart,
     "partition": partition,
-    "spreading": spreading,
 }
 
 

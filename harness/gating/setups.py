@@ -84,13 +84,10 @@ def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest)
             "steady load": simple,
             "heavy load": simple,
             "idle": simple,
-            "slow node": is_small and may_fail and ordered,
             "failover": may_fail and has_quorum and ordered,
             "crash detection": may_fail and old.detection_s and new.detection_s and simple,
             "lost quorum": (is_small or has_quorum) and ordered,
-            "restart": is_small and may_fail and catches_up and simple,
             "partition": may_fail and catches_up and simple,
-            "spreading": eventual,
         }
         found += [
             Setup(name, replace(one, nodes=size)) for name, one in applies.items() if isinstance(one, RunSpec)

@@ -91,7 +91,8 @@ def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list
     found = [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
     if bounded.options["config"] != spec.options.get("config", {}):
         found.append(Setup(COMPACTING, _with_small_limits(spec, base, old)))
-    return [*found, *(Setup(ABSENCE, one.spec) for one in short if one.scenario == "restart")]
+    repairing = (one.spec for one in short if one.scenario == "partition")
+    return [*found, *(Setup(ABSENCE, one) for one in repairing if one.nodes == spec.nodes)]
 
 
 def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:

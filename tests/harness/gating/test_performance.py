@@ -64,7 +64,7 @@ def test_sending_the_whole_state_is_found(ask) -> None:
 
 @pytest.mark.nightly
 def test_a_version_that_never_catches_up_is_found(ask) -> None:
-    found = ask("if acked < self.sequence:", "if acked < self.sequence < 20:", "restart")
+    found = ask("if acked < self.sequence:", "if acked < self.sequence < 20:", "partition")
     assert [finding.key for finding in found.findings] == ["stalls"]
     assert mentions(found.findings[0].text, "n2", "catch up")
 
@@ -96,11 +96,11 @@ def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reas
 @pytest.mark.parametrize(("stall", "warnings"), [(f"n2 {NO_CATCH_UP}", 0), ("n2 crashed", 1)])
 def test_a_base_that_gets_stuck_is_a_warning_unless_a_node_only_stays_behind(stall, warnings) -> None:
     stuck = Measurements({}, stall, digest=1)
-    setup, pairs = Setup("restart", RunSpec()), {0: (stuck, stuck)}
+    setup, pairs = Setup("partition", RunSpec()), {0: (stuck, stuck)}
     trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
     texts = [finding.text for finding in performance._unmeasured([trial])]
     assert len(texts) == warnings
-    assert mentions(" ".join([performance._summary([trial], [], {}, 0), *texts]), "restart")
+    assert mentions(" ".join([performance._summary([trial], [], {}, 0), *texts]), "partition")
 
 
 def test_tolerances_are_validated() -> None:
@@ -127,7 +127,7 @@ def test_computation_that_grows_with_the_state_is_found(ask) -> None:
 
 @pytest.mark.nightly
 def test_a_crash_is_found(ask) -> None:
-    found = ask("self.set.join(record)", "self.set.merge(record)", "restart")
+    found = ask("self.set.join(record)", "self.set.merge(record)", "lost quorum")
     assert [finding.key for finding in found.findings] == ["stalls"]
     assert mentions(found.findings[0].text, "crashed", "AttributeError")
 
