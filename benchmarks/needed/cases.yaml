@@ -31,5 +31,4 @@ unproven:
   - heavy load
   - partition
   - small limits
-  - frequent snapshots
   - long absence

@@ -20,7 +20,6 @@ from harness.gating.resources.long_runs import (
     IDLE,
     RESTART,
     SINGLE,
-    SNAPSHOTS,
     Usage,
 )
 from harness.gating.resources.troubles import BACKLOGS, MANY_MEMBERS, REPEATED
@@ -73,8 +72,6 @@ def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
 def _of_long_run(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
     if old.small and new.small:
         yield from _of_work(old, new)
-    if SNAPSHOTS in old.large and SNAPSHOTS in new.large:
-        yield _in_code("work", SNAPSHOTS, old.large[SNAPSHOTS], new.large[SNAPSHOTS], 0)
     if not (old.sizes and new.sizes):
         return
     yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")

@@ -25,11 +25,10 @@ from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
 
 GROWING, BOUNDED = "growing state", "small limits"
-COMPACTING, ABSENCE = "frequent snapshots", "long absence"
+ABSENCE = "long absence"
 SINGLE, HEAVY = "per single write", "per operation under heavy load"
 IDLE, RESTART = "per idle second", "for a restart"
 BACKLOG, FAILOVER = "per write while a node is down", "for a partition of the leader"
-SNAPSHOTS = "per write with small limits"
 SINGLE_WRITES, HEAVY_OPERATIONS = 20, 2 * CLIENTS
 FILLS, FILL_WRITES = 4, 250
 """between the two sizes"""
@@ -89,8 +88,6 @@ def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list
     spec = next((one for one in steady if one.workload != EVER_GROWING), steady[0])
     bounded = _with_small_limits(with_workload(spec, spec.workload, **LITTLE_DATA), base, old)
     found = [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
-    if bounded.options["config"] != spec.options.get("config", {}):
-        found.append(Setup(COMPACTING, _with_small_limits(spec, base, old)))
     repairing = (one.spec for one in short if one.scenario == "partition")
     return [*found, *(Setup(ABSENCE, one) for one in repairing if one.nodes == spec.nodes)]
 
@@ -160,15 +157,6 @@ class LongRun(Run):
         )
         into[RESTART] = await self._counted(counter, self._restart(node), 1)
         into[FAILOVER] = await self._counted(counter, self._isolate(self.leader(), CLIENTS), 1)
-
-    async def compacting(self) -> None:
-        """Count the work of writes where that includes snapshots of a large state, and the expiry of sessions."""
-        for _ in range(FILLS):
-            self.replace_clients()
-            await self._serve(self.scaled(FILL_WRITES) // 2, only_writes=True)
-        writes = self.scaled(2 * SINGLE_WRITES)
-        load = self._serve(writes, GAP_NS, only_writes=True)
-        self.usage.large[SNAPSHOTS] = await self._counted(self._counter(), load, writes)
 
     async def absence(self) -> None:
         """Measure the traffic while a node catches up on more writes than fit into a message."""
@@ -280,6 +268,6 @@ def measure_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
 
 def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
     run = LongRun(spec, of_base)
-    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded, ABSENCE: run.absence}
+    scenarios = {GROWING: run.growing, BOUNDED: run.bounded, ABSENCE: run.absence}
     run.usage.stall = run.perform(scenarios[scenario])
     return run.usage

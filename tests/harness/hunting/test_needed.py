@@ -5,7 +5,7 @@ import yaml
 
 from benchmarks.earlier import ROOT
 from benchmarks.needed.experiments import kind_of, needs_recipe
-from harness.gating.resources.long_runs import ABSENCE, BOUNDED, COMPACTING, GROWING
+from harness.gating.resources.long_runs import ABSENCE, BOUNDED, GROWING
 from harness.gating.resources.troubles import TROUBLES
 from harness.gating.scenarios import SCENARIOS
 from harness.hunting import generate_long_run, short_recipes
@@ -15,7 +15,7 @@ from harness.planning.spec import RunSpec
 def test_every_recipe_and_scenario_is_listed_once():
     parts = yaml.safe_load((ROOT / "benchmarks/needed/cases.yaml").read_text())
     recipes = [recipe.name for recipe in (*short_recipes.RECIPES, *generate_long_run.RECIPES)]
-    scenarios = {*SCENARIOS, GROWING, BOUNDED, COMPACTING, ABSENCE, *map(kind_of, TROUBLES)}
+    scenarios = {*SCENARIOS, GROWING, BOUNDED, ABSENCE, *map(kind_of, TROUBLES)}
     assert sorted(name for part in parts.values() for name in part) == sorted([*recipes, *scenarios])
 
 
