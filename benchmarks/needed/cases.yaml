@@ -28,7 +28,6 @@ unproven:
   - mixed-sizes
   - large-values
   - drift
-  - heavy load
   - partition
   - small limits
   - long absence
