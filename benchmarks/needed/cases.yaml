@@ -27,7 +27,6 @@ unproven:
   - tamper
   - mixed-sizes
   - large-values
-  - drift
   - partition
   - small limits
   - long absence

@@ -1,6 +1,6 @@
-"""Generates the short runs that strain a protocol's assumptions about time: large values on slow links, and drift.
+"""Generates the short runs that strain a protocol's assumptions about time, with large values on slow links.
 
-Both conditions outlast the faults, and the system must serve in spite of them.
+The condition outlasts the faults, and the system must serve in spite of it.
 """
 
 from __future__ import annotations
@@ -8,14 +8,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from harness.hunting.generate_long_run import ROUNDS
-from harness.hunting.generate_short_run import SLOWER, ShortSchedule, cluster_size, short_run, short_settings
+from harness.hunting.generate_short_run import SLOWER, ShortSchedule, cluster_size, short_settings
 from harness.hunting.recipe import Draft
 from harness.planning.random_streams import Stream
 from harness.planning.run_options import LINK_BYTES_S, VALUE_BYTES
 from harness.planning.spec import RunSpec
-from nemeses import registry as nemeses
-from nemeses.fault import Fault
-from nemeses.types import clock, request
+from nemeses.types import request
 from workloads import register
 
 SIZES = (70_000, 150_000, 260_000)
@@ -66,27 +64,3 @@ def heavy_run(draft: Draft, draws: Stream) -> RunSpec:
         op_timeout=round(min(600.0, max(answer_s, ROUNDS * recovery_ms / 1000)), 3),
         options=options,
     )
-
-
-def drifting_run(draft: Draft, draws: Stream) -> RunSpec | None:
-    """Return a fresh run with drift throughout, on as many nodes as may be Byzantine; None if none may.
-
-    Their clocks stay wrong. So they are the Byzantine nodes if the run has any, and no node fails for good.
-    """
-    spec = short_run(draft.space, draft.streams.seed)
-    liars = next((fault.target for fault in spec.faults if nemeses.get(fault.family).liars), None)
-    chosen = draws.shuffle(spec.member_names())[: draft.space.system.may_lie(spec.nodes)]
-    if not chosen:
-        return None
-    shape = clock.FAMILY.shape("drift")
-    assert shape is not None
-    drift = Fault(
-        start_ms=0,
-        stop_ms=round(1000 * spec.time_limit),
-        family=clock.FAMILY.name,
-        shape=shape.name,
-        target=liars or tuple(sorted(chosen)),
-        parameters=shape.draw(draws),
-    )
-    others = (fault for fault in spec.faults if not fault.permanent and fault.family != drift.family)
-    return replace(spec, faults=[drift, *others])

@@ -16,10 +16,10 @@ from harness.hunting.generate_loaded_run import (
 )
 from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
-from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
+from harness.hunting.generate_strained_run import heavy_run, may_be_heavy
 from harness.hunting.generate_tampered_run import tampered_run
 from harness.hunting.recipe import Draft, Recipe
-from harness.hunting.space import drifts_as_byzantine, tampers
+from harness.hunting.space import tampers
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
@@ -43,7 +43,6 @@ def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
 
 RECIPES = (
     Recipe("large-values", heavy_run, 12_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
-    Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", _focused, focused_ppm, stream="derive"),
     Recipe("setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings)),
     Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS),

@@ -143,7 +143,7 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
         unfit[f"{upgrade.NAME}:{upgrade.ROLLBACK}"] = UNCLAIMED
     may_lose = None if "may_fail" in system.stated else 0
     faults = _faults(one, {*unfit, *_by_name_only(system)})
-    if _declares_no_drift(system, faults) and not system.may_lie(NODES_MAX):
+    if _declares_no_drift(system, faults):
         unfit[DRIFT] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(base, served, faults, may_lose, unfit=unfit)
     if skipped and not faults:
@@ -157,13 +157,6 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
 
 def _declares_no_drift(system: SystemUnderTest, faults: dict[str, list[str]]) -> bool:
     return system.drift_ppm is not None and "clock" in faults and DRIFT not in faults["clock"]
-
-
-def drifts_as_byzantine(space: SearchSpace) -> bool:
-    """Return whether short runs add drift although the system declares none, on nodes that may be Byzantine."""
-    system = space.system
-    is_allowed = space.base.simulated and (not space.nemesis or "clock" in space.nemesis)
-    return is_allowed and _declares_no_drift(system, space.faults) and system.may_lie(NODES_MAX) > 0
 
 
 def tampers(space: SearchSpace) -> bool:
@@ -394,7 +387,6 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     """Count how many runs tested each workload and fault, and list those that remain untested."""
     judged = dict.fromkeys(space.workloads, 0)
     effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
-    effective |= {DRIFT: 0} if drifts_as_byzantine(space) else {}
     effective |= {TAMPER: 0} if tampers(space) else {}
     changes: list[int] = []
     decided: set[str] = set()

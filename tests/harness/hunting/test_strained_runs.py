@@ -1,4 +1,4 @@
-"""The short runs with large values on slow links, and with drift on the nodes that may be Byzantine."""
+"""The short runs with large values on slow links."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from harness.diagnosis.severity import signs
 from harness.hunting.generate_short_run import usual_short_run
 from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import never_generated, search_space, tried
+from harness.hunting.space import never_generated, search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -18,7 +18,7 @@ from harness.shrinking.inspection import activities
 from nodes.bft.transfers import LARGE_BYTES, SLOWDOWN_MAX, Transfers
 from tests.sample_size import sized
 
-STRAINED = [recipe for recipe in RECIPES if recipe.name in ("large-values", "drift")]
+STRAINED = [recipe for recipe in RECIPES if recipe.name == "large-values"]
 OTHER = Recipe("other", lambda draft, _: draft.space.base)
 """takes the remaining seeds without the cost of generating their runs"""
 
@@ -28,18 +28,10 @@ def strained_run(space, seed):
     return None if run.recipe == OTHER.name else run.spec
 
 
-def strained(system, is_wanted, count):
+def strained(system, count):
     space = search_space(RunSpec(system=system))
-    found = (spec for seed in range(100_000) if (spec := strained_run(space, seed)) and is_wanted(spec))
+    found = (spec for seed in range(100_000) if (spec := strained_run(space, seed)))
     return [next(found) for _ in range(count)]
-
-
-def is_heavy(spec):
-    return "value_bytes" in spec.options
-
-
-def drifts(spec):
-    return not is_heavy(spec)
 
 
 def recorded(spec):
@@ -51,12 +43,12 @@ def recorded(spec):
 @pytest.mark.nightly
 @pytest.mark.parametrize("system", ["raft", "fleet", "bft", "fleet-bft"])
 def test_a_protocol_serves_large_values_on_slow_links(system):
-    for spec in strained(system, is_heavy, sized(1, 40)):
+    for spec in strained(system, sized(1, 40)):
         assert not [*signs(recorded(spec).results())], spec.seed
 
 
 def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_comes():
-    for spec in strained("bft", is_heavy, 30):
+    for spec in strained("bft", 30):
         ticks = Transfers(1, 1).ticks(5 * spec.options["value_bytes"], round_=1)
         assert (
             1000 * allowance_s(spec.recovery_s, simulated=True) > ticks * spec.options["config"]["status_ms"]
@@ -89,27 +81,12 @@ def test_a_write_takes_the_transfer_of_its_value_and_the_history_has_the_small_o
     assert read <= written
 
 
-def test_clocks_drift_only_on_the_nodes_that_may_be_byzantine():
-    for spec in strained("fleet-bft", drifts, 30):
-        (drift,) = (fault for fault in spec.faults if fault.family == "clock")
-        faulty = {
-            node for fault in spec.faults if fault.family in ("clock", "byzantine") for node in fault.target
-        }
-        assert drift.shape == "drift"
-        assert len(faulty) == (spec.nodes - 1) // 3
-        assert not any(fault.permanent for fault in spec.faults)
-
-
-@pytest.mark.nightly
-def test_the_board_serves_while_clocks_drift_and_the_hunt_counts_that():
-    for spec in strained("fleet-bft", drifts, sized(1, 100)):
-        assert not [*signs(recorded(spec).results())], spec.seed
+def test_the_hunt_says_that_synchronized_clocks_never_drift():
     space = search_space(RunSpec(system="fleet-bft"))
-    assert "clock:drift" in tried(space, []).shapes
-    assert not any("clock:drift" in line for line in never_generated(space))
+    assert any("clock:drift" in line for line in never_generated(space))
 
 
-def test_other_systems_get_neither_kind_of_run():
+def test_other_systems_get_no_such_run():
     space = search_space(RunSpec(system="gossip"))
     assert not any(strained_run(space, seed) for seed in range(300))
 
