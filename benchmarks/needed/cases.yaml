@@ -25,7 +25,6 @@ unproven:
   - focused
   - setting
   - tamper
-  - mixed-sizes
   - large-values
   - partition
   - small limits

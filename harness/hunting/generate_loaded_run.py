@@ -1,48 +1,32 @@
-"""Generates the short runs that reach limits of number and size: bursts, and values of mixed sizes."""
+"""Generates the short runs in which a burst of requests reaches the limits of a protocol."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from msgspec.structs import replace
 
-from checkers.liveness.quorums import RECOVERIES
 from harness.hunting.generate_short_run import ShortSchedule, is_declared, usual_short_run
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_run
-from harness.hunting.generate_strained_run import BANDWIDTHS, SIZES, TRANSFERS
 from harness.hunting.recipe import Draft
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream
-from harness.planning.run_options import SEED_MAX, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import MS, RunSpec
-from harness.running.unusual_data import MANY, ONE, READS
 from nemeses.draws import weighted
 from nemeses.fault import Fault
 from nemeses.types import request
-from workloads import registry as workloads
 
 BURSTS = ((80, 6), (140, 5), (270, 4), (520, 1), (1_050, 1))
 """pairs: the requests of a burst, just above the usual limits, and their weight"""
-MEDIUM_SIZES = (300, 3_000, 9_000, 20_000)
-"""sizes of values that need no longer timeouts"""
 
 
 def may_be_overloaded(draft: Draft) -> bool:
     return is_declared(draft.space.base, draft.space.system, "overload") and not draft.space.nemesis
 
 
-def may_have_mixed_sizes(draft: Draft) -> bool:
-    return is_declared(draft.space.base, draft.space.system, "any_data")
-
-
-def _with_options(space: SearchSpace, **options: Any) -> SearchSpace:
-    return replace(space, base=replace(space.base, options=space.base.options | options))
-
-
 def _roomy(space: SearchSpace, draws: Stream) -> SearchSpace:
     """Return the space with the limits that the protocol declares for overload, except those that the user set."""
     limits = {name: draws.choice(values) for name, values in (space.system.overload or {}).items()}
-    return _with_options(space, config=limits | space.base.options.get("config", {}))
+    options = {**space.base.options, "config": limits | space.base.options.get("config", {})}
+    return replace(space, base=replace(space.base, options=options))
 
 
 def _usual_or_stepped(space: SearchSpace, draft: Draft, draws: Stream) -> RunSpec:
@@ -84,27 +68,3 @@ def overloaded_run(draft: Draft, draws: Stream) -> RunSpec:
         parameters={"clients": count, "keys": draws.choice((0, 1, count, count, count))},
     )
     return replace(spec, faults=sorted([*spec.faults, burst], key=lambda fault: fault.start_ms))
-
-
-def run_with_mixed_sizes(draft: Draft, draws: Stream) -> RunSpec | None:
-    """Generate a run with small limits and fast links in which every third value is large."""
-    space, base = draft.space, draft.space.base
-    names = [name for name in space.workloads if READS.get(name) in (ONE, MANY)]
-    is_large = space.system.large_values and draws.below(3)
-    size = VALUE_BYTES.of(base) or (min(SIZES) if is_large else draws.choice(MEDIUM_SIZES))
-    if is_large:  # otherwise the data would grow by megabytes
-        names = [name for name in names if "cas" in workloads.get(name).requests]
-    seed = base.options.get(UNUSUAL_DATA.name, draws.between(1, SEED_MAX))
-    if not names or not seed:
-        return None
-    space = _with_options(
-        replace(space, workloads=names), **{VALUE_BYTES.name: size, UNUSUAL_DATA.name: seed}
-    )
-    spec = (_usual_or_stepped if draws.below(4) else _with_absence)(space, draft, draws)
-    if space.system.large_values:
-        # A node that waits for a value which never comes cannot tell that the link is faster than the slowest.
-        patience_s = round(
-            RECOVERIES * (spec.recovery_s or 0.0) * (1 + TRANSFERS * size / min(BANDWIDTHS)), 3
-        )
-        spec.options["checker"] = {"patience_s": patience_s, **spec.options.get("checker", {})}
-    return spec

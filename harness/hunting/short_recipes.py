@@ -10,9 +10,7 @@ from harness.hunting.focus import focused_ppm, focused_run, run_with_setting
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_loaded_run import (
     may_be_overloaded,
-    may_have_mixed_sizes,
     overloaded_run,
-    run_with_mixed_sizes,
 )
 from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
@@ -46,7 +44,6 @@ RECIPES = (
     Recipe("focused", _focused, focused_ppm, stream="derive"),
     Recipe("setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings)),
     Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS),
-    Recipe("mixed-sizes", run_with_mixed_sizes, 40_000, may_have_mixed_sizes, sets=CLIENTS),
     Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space)),
     Recipe("steps", stepped_run, stepped_ppm, may_be_stepped, sets=CLIENTS),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM),

@@ -1,4 +1,4 @@
-"""Unusual data, rare requests, bursts and values of mixed sizes."""
+"""Unusual data, rare requests and bursts."""
 
 import pytest
 from msgspec.structs import replace
@@ -23,7 +23,7 @@ from nodes.systems import RAFT, SYSTEMS
 from tests.sample_size import sized
 
 BRIEF = RunSpec(nodes=1, seed=1, rate=40, time_limit=1, quiet=0.0, concurrency=2, nemesis=[])
-LOADED = [recipe for recipe in RECIPES if recipe.name in ("overload", "mixed-sizes")]
+LOADED = [recipe for recipe in RECIPES if recipe.name == "overload"]
 
 
 def recorded(spec, on_step=None):
