@@ -8,6 +8,7 @@ cases:
   overload: pull_requests/hard/bft-bug-forwarding-limit.patch
   backlog: pull_requests/hard/raft-slowdown-oldest-forward.patch
   repeated fault: pull_requests/hard/gossip-growth-nacked-relays.patch
+  long absence: pull_requests/first/gossip-slowdown-regossip-repairs.patch
 
 # Why it stays without a case.
 exempt:
@@ -19,13 +20,12 @@ exempt:
   crash detection: alone measures detection
   lost quorum: alone measures quorum_recovery
   growing state: defines the released metrics of a large state
+  partition: alone measures convergence and repair_bytes
+  small limits: alone measures snapshot_bytes if the default limits cause no snapshot, as in Raft
+  large-values: is all that the released field large_values adds to a hunt
 
-# These are older than the rule, and have no case yet. Give one a case or delete it; add none.
+# The hunt of a change has found this bug through it, but too seldom for the check. Prove one or delete it; add none.
 unproven:
-  - focused
-  - setting
-  - tamper
-  - large-values
-  - partition
-  - small limits
-  - long absence
+  focused: pull_requests/hard_second/bft-bug-own-vote-unchecked.patch
+  tamper: pull_requests/hard_second/bft-bug-own-vote-unchecked.patch
+  setting: pull_requests/second/raft-bug-resumed-snapshot.patch

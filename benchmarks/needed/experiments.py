@@ -17,11 +17,12 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from benchmarks.earlier import ROOT
-from harness.gating import performance, untested
+from harness.gating import performance, surroundings, untested
 from harness.gating.answers import Inquiry
 from harness.gating.change import Change
 from harness.gating.cost_trials import WORSE, Trial
 from harness.gating.edits import Edit
+from harness.gating.mutation import selection
 from harness.gating.read_settings import read_settings
 from harness.gating.resources.troubles import BACKLOGS, REPEATED
 from harness.hunting import execute_short_runs, short_recipes
@@ -70,15 +71,21 @@ def failing_seeds(space: SearchSpace, runs: int, base: str | None, only: str = "
 
 def needs_recipe(name: str, spec: RunSpec, base: str) -> bool:
     space = prepare(spec).space
-    directed_at, only = None, name
     if name == "dense":  # it serves the hunts that have no rounds, such as those with a stated rate
         space = replace(space, stated=frozenset({"rate"}))
-    if name in DIRECTED:
-        directed_at, only = base, ""
-        settings = drawn_settings(space.system).intersection(
-            read_settings(edits_since(base), open_settings(space))
-        )
-        space = replace(space, focused_settings=tuple(sorted(settings)))
+    if name not in DIRECTED:
+        return finds_more(name, space, None)
+    changed = edits_since(base)
+    settings = drawn_settings(space.system).intersection(read_settings(changed, open_settings(space)))
+    space = replace(space, focused_settings=tuple(sorted(settings)))
+    with probing(untested.statements(changed)) as probes:
+        of_nodes = selection.of_nodes(spec, changed)
+        probes.profile(surroundings.sites(Change(ROOT, Path(base)), of_nodes, selection.node_files(spec)))
+        return finds_more(name, space, base)
+
+
+def finds_more(name: str, space: SearchSpace, directed_at: str | None) -> bool:
+    only = "" if directed_at else name
     found = list(islice(failing_seeds(space, RUNS_MAX, directed_at, only), FINDS))
     if len(found) < FINDS:
         print(f"found only {len(found)} times in {RUNS_MAX} runs")
