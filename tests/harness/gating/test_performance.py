@@ -66,7 +66,7 @@ def test_sending_the_whole_state_is_found(ask) -> None:
 def test_a_version_that_never_catches_up_is_found(ask) -> None:
     found = ask("if acked < self.sequence:", "if acked < self.sequence < 20:", "partition")
     assert [finding.key for finding in found.findings] == ["stalls"]
-    assert mentions(found.findings[0].text, "n2", "catch up")
+    assert mentions(found.findings[0].text, "n1", "catch up")
 
 
 @pytest.mark.nightly

@@ -391,6 +391,14 @@ def test_costs_that_are_still_open_do_not_pass():
     assert compared("cpu", [1.5], most=12, cpu=100).verdict == "valid"
 
 
+@pytest.mark.parametrize(("figures", "verdict"), [({"latency_p50": 1.0}, "valid"), ({}, "unknown")])
+def test_an_earlier_pair_counts_and_only_served_pairs_pass(figures, verdict):
+    bench, asked = bench_of(lambda _: {"figures": figures}), inquiry(0)
+    costs.add_pair(bench, asked.seed)
+    assert costs.answer(asked, bench, {}).verdict == verdict
+    assert [change.spec.seed - asked.seed for _, change in bench.without_faults] == [*range(costs.PAIRS_MIN)]
+
+
 @pytest.mark.parametrize(("limit", "ends"), [(40, True), (60, False)])
 def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
     lines = [acceptance.Acceptance("kv", "cpu", limit, "of checksums")]

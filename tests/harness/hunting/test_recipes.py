@@ -7,13 +7,19 @@ import pytest
 from msgspec.structs import replace
 
 from harness.campaigns.runner import read_state
+from harness.campaigns.side_by_side import saturates
+from harness.hunting.display import HuntProgress
 from harness.hunting.generate_long_run import long_run
 from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.preparation import Prepared
+from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.recipe import Draft, Recipe, generate
+from harness.hunting.scheduler import Bounds, Goal
 from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import search_space
+from harness.hunting.space import SearchSpace, search_space
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
+from splitbrain_io.console import console
 from tests.harness.campaigns.fakes import install
 
 SLOW = Recipe("slow", lambda draft, _: replace(draft.usual, rate=1.0), 500_000, sets=("rate",))
@@ -47,6 +53,14 @@ def test_every_recipe_keeps_a_stated_timeout(space):
     assert {
         run.spec.op_timeout for run in [*runs(space), *(long_run(space, seed) for seed in range(60))]
     } == {7.0}
+
+
+@pytest.mark.parametrize("may_saturate", [True, False])
+def test_runs_that_saturate_wait_until_the_goal_allows_them(may_saturate):
+    space = SearchSpace(RunSpec(env="process", recovery_s=1.0), ["register"], {"kill": ["kill:all"]})
+    goal, progress = Goal(may_saturate=lambda: may_saturate), HuntProgress(space, console(), 600)
+    scheduler = RealScheduler(Prepared(space), 1, Bounds(600), progress, goal)
+    assert any(saturates(scheduler.next([]).spec) for _ in range(4)) == may_saturate
 
 
 def test_a_worker_resolves_the_system_itself(space):
