@@ -74,7 +74,7 @@ class Mutations:
     def add_to(self, answer: Answer, *, is_reached: bool = False) -> None:
         """Complete an answer that lists the statements that never ran.
 
-        If the change ``is_reached`` by many runs, only a case that never arose needs a reviewer.
+        If the change ``is_reached`` by many runs, only deleted code and a case that never arose need a reviewer.
         """
         if not self.outcomes:
             why = (
@@ -101,7 +101,7 @@ class Mutations:
     def _findings(self, *, is_reached: bool) -> list[Finding]:
         """Return a warning for each of the lines that most need a reviewer."""
         concerns = {target: concern for target in self.outcomes if (concern := self._concern(target))}
-        warning = {one for one in concerns if not is_reached or self.outcomes[one].state <= State.UNTRIGGERED}
+        warning = {one for one in concerns if not is_reached or self._is_untested(one)}
         by_line: dict[Place, list[Target]] = {}
         for target in sorted(concerns, key=lambda one: (one not in warning, concerns[one][0])):
             by_line.setdefault(target.place, []).append(target)
@@ -120,6 +120,9 @@ class Mutations:
             for place, targets in lines
         ]
         return sorted(findings, key=lambda one: not one.warns)[:ANNOTATIONS_MAX]
+
+    def _is_untested(self, target: Target) -> bool:
+        return target.is_deleted or self.outcomes[target].state <= State.UNTRIGGERED
 
     def _concern(self, target: Target) -> tuple[int, str] | None:
         """Return the rank of a mutant's warning and its reason; None if it needs none."""

@@ -125,11 +125,11 @@ def test_a_moved_guard_is_mutated_at_its_new_place(tmp_path):
     }
 
 
-def warnings_of(targets, state):
+def warnings_of(targets, state, is_reached=False):
     mutations, answer = question.Mutations(), Answer(summary="")
     mutations.outcomes = dict.fromkeys(targets, Outcome(state, ""))
-    mutations.add_to(answer)
-    return answer.findings
+    mutations.add_to(answer, is_reached=is_reached)
+    return [finding for finding in answer.findings if finding.warns]
 
 
 @pytest.mark.parametrize(("value", "further"), [(20, 80), (8, 2)])
@@ -154,6 +154,7 @@ def test_a_reset_that_was_lost_beside_another_edit_gets_a_warning(tmp_path, afte
     before = CORRECT.replace(COUNT, f"{COUNT}        self.seen.clear()\n")
     targets = targets_of(tmp_path, before, CORRECT.replace("writes += 1", f"writes += 0 + 1{after}"))
     assert len(warnings_of(targets, State.NO_DIFFERENCE)) == warnings
+    assert len(warnings_of(targets, State.NO_DIFFERENCE, is_reached=True)) == warnings
 
 
 def test_an_invariant_is_not_mutated(tmp_path):
