@@ -500,6 +500,8 @@ class Tasks(Running):
                 f"the {HOLDER_REQUESTS[invoke.f]} from {who(op)} with token {token} was accepted at "
                 f"{seconds(op.time)}, although that worker no longer held the task: {_proof(gone)}"
             )
+            if (timeout := self._plan[identity(invoke.key)].timeout) != NEVER:
+                text += f" (the task's timeout of {timeout // MS} ms ends a claim even during its lease)"
             self._report(
                 "stale-token-accepted", task, text, *((claim.done,) if claim else ()), gone, invoke, op
             )

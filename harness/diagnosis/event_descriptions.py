@@ -7,8 +7,11 @@ from collections.abc import Callable
 from typing import Any
 
 from checkers.record import TraceEvent
-from checkers.requests import SETUP_CLIENT, named, ordinal, parse
+from checkers.requests import SETUP_CLIENT, named, ordinal, parse, plain_name
 from harness.diagnosis import prose
+
+_LABELLED_ID = re.compile(r"\bc[^\s~]* ?~\d+[+-]\d+:-?\d+")
+"""a request of a client to which a hunt has given an unusual name"""
 
 
 def _request(identity: str) -> str:
@@ -24,8 +27,14 @@ def _update(identity: str) -> str:
     return f"{found[1]}'s update #{found[2]}" if found else f"update {identity}"
 
 
+def _without_label(identity: re.Match[str]) -> str:
+    found = parse(identity[0])
+    return f"c{found[0]}:{found[1]}" if found else identity[0]
+
+
 def with_plain_ids(text: str) -> str:
     """Spell out the ids in what nodes and their checks say: ``request c3:1`` gives ``request #1 of client 3``."""
+    text = _LABELLED_ID.sub(_without_label, text)
     text = re.sub(rf"\b{SETUP_CLIENT}:\d+\b", "from Splitbrain itself", text)
     text = re.sub(r"\b(read|write) (c\d+:\d+)\b", r"\1 (request \2)", text)  # the number counts all requests
     text = re.sub(r"""(?<![\w"'])c(\d+):(\d+)\b""", r"#\2 of client \1", text)
@@ -59,7 +68,7 @@ def invariant_words(name: str) -> str:
 
 def client_words(name: str) -> str:
     """Name the sender of a request: ``c4`` gives ``client 4``."""
-    return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", name)
+    return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", plain_name(name))
 
 
 def _describe_statement(event: TraceEvent) -> str:

@@ -6,8 +6,10 @@ import pytest
 
 from checkers import registry
 from checkers.record import Record
+from checkers.requests import ClientName
 from checkers.result import Anomaly
-from harness.diagnosis.event_descriptions import with_plain_ids, with_plain_timestamps
+from harness.diagnosis.event_descriptions import client_words, with_plain_ids, with_plain_timestamps
+from harness.running.unusual_data import LABELS
 from tests.harness.diagnosis.runs import MS, NODES, Run, S, fault_times, invalid, odd, sets, story, summary
 from tests.text import mentions
 
@@ -63,6 +65,13 @@ def test_updates_of_two_incarnations_keep_their_ids():
     assert with_plain_ids("update n0/0000000a:2") == "update #2 of n0"
     both = "n0/0000000a:2 and n0/0000000b:2"
     assert with_plain_ids(both) == both
+
+
+@pytest.mark.parametrize("label", LABELS)
+def test_a_client_with_an_unusual_name_is_called_by_its_number(label):
+    client = str(ClientName(4, label, 98))
+    assert client_words(client) == client_words("c4")
+    assert with_plain_ids(f"could read {client}:99") == with_plain_ids("could read c4:1")
 
 
 @pytest.mark.parametrize(("family", "dated_s"), [("restart", 1), ("kill", 2)])
