@@ -15,6 +15,7 @@ exempt:
   fresh: takes the seeds that no other short recipe takes
   faults: is the only recipe for long runs
   steady load: defines the released metrics per operation
+  heavy load: alone measures the released metrics syncs and latency with full batches
   idle: alone measures idle_messages, idle_bytes and idle_syncs
   failover: alone measures failover
   crash detection: alone measures detection

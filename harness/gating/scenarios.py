@@ -28,6 +28,7 @@ Key = tuple[str, str]
 
 OPERATIONS, GAP_NS = 80, 10 * MS
 """steady load"""
+BUSY_OPERATIONS, BUSY_CLIENTS = 240, 32
 MISSED = 60
 """the number of writes that a node has to catch up on"""
 BYZANTINE_SHARE = 0.4
@@ -169,6 +170,13 @@ async def steady(run: Run) -> None:
     run.measure_median(when, await run.measure_load(when, run.load(run.scaled(OPERATIONS), GAP_NS)))
 
 
+async def busy(run: Run) -> None:
+    """Many clients that never pause, so that batches fill."""
+    await run.pause(1)
+    when = "under heavy load"
+    run.measure_median(when, await run.measure_load(when, run.load(BUSY_OPERATIONS, clients=BUSY_CLIENTS)))
+
+
 async def idle(run: Run) -> None:
     """No requests, after enough writes that a message with the whole state would be large."""
     await run.load(MISSED, only_writes=True)
@@ -251,6 +259,7 @@ async def partition(run: Run) -> None:
 
 SCENARIOS: dict[str, Callable[[Run], Awaitable[None]]] = {
     "steady load": steady,
+    "heavy load": busy,
     "idle": idle,
     "failover": failover,
     "crash detection": detection,

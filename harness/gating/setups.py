@@ -82,6 +82,7 @@ def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest)
         has_quorum = may_fail < size - 1
         applies = {
             "steady load": simple,
+            "heavy load": simple,
             "idle": simple,
             "failover": may_fail and has_quorum and ordered,
             "crash detection": may_fail and old.detection_s and new.detection_s and simple,
