@@ -64,8 +64,8 @@ def test_every_page_fits_a_phone_and_fetches_nothing(site):
         ("partition", "fault-reference"),
         ("exit code 2", "commands|troubleshooting"),
         ("Stepper", "site/api"),
-        ("docker: cannot reach the engine at unix:///var/run/docker.sock", "troubleshooting"),
-        ("workload: 'register' sends cas, which system 'abd.py' does not support", "troubleshooting"),
+        ("docker: cannot reach the engine at unix:///var/run/docker.sock", "troubleshooting"),  # data
+        ("workload: 'register' sends cas, which system 'abd.py' does not support", "troubleshooting"),  # data
     ],
 )
 def test_a_search_finds_its_page_first(site, query, wanted):
