@@ -53,9 +53,10 @@ class Reach:
             most = max(few.values())
             runs = f"only {count(most, 'compared run')}" if most else "no compared run"
             which = f" of {listing([*few])}" if len(self._differing) > 1 else ""
-            answer.weak.append(
+            answer.weak.insert(  # the first reason is the one in the row and the verdict
+                0,
                 f"{runs}{which} behaved differently from {self._ref}. If you meant to change behaviour, "
-                f"that was {'barely' if most else 'not'} tested; check {_lines(answer, risky)} by hand"
+                f"that was {'barely' if most else 'not'} tested; check {_lines(answer, risky)} by hand",
             )
         elif self._differing:
             runs = count(sum(self._differing.values()), "run")
