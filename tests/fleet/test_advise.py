@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import msgspec
 import pytest
 
-from fleet.advice import Requirements, advise, campaign
-from harness.campaigns.campaign import Campaign, Overrides, plan
+from fleet.advice import Advice, Requirements, advise, campaign
+from harness.campaigns.campaign import Campaign, Overrides, load, plan
 from harness.cli.run import check_plan
 from tests.command_line import Call, refused
+
+
+def loaded(answer: Advice, directory: Path) -> Campaign:
+    file = directory / "advice.yaml"
+    file.write_bytes(msgspec.yaml.encode(campaign(answer)))
+    return load(file)
 
 
 @pytest.mark.parametrize(
@@ -80,9 +87,9 @@ def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
         Requirements(liars=1, survive=1),
     ],
 )
-def test_every_answer_has_a_campaign_that_can_run(wish: Requirements) -> None:
+def test_every_answer_has_a_campaign_that_can_run(wish: Requirements, tmp_path: Path) -> None:
     answer = advise(wish)
-    planned = plan(msgspec.convert(campaign(answer), Campaign), Overrides(), "advice")
+    planned = plan(loaded(answer, tmp_path), Overrides(), "advice")
     check_plan(planned, "advice")
     assert {run.spec.nodes for run in planned} == {answer.members}
     assert {run.spec.env for run in planned} == {"sim", "process"}
@@ -90,9 +97,9 @@ def test_every_answer_has_a_campaign_that_can_run(wish: Requirements) -> None:
 
 @pytest.mark.parametrize(("machines", "nodes"), [(5, 6), (7, 7), (500, 9)])
 def test_a_hybrid_is_tested_with_a_spare_node_and_a_voter_that_dies_for_good(
-    machines: int, nodes: int
+    machines: int, nodes: int, tmp_path: Path
 ) -> None:
     answer = advise(Requirements(machines=machines, survive=2, cut_off=True, tasks=True))
-    specs = [run.spec for run in plan(msgspec.convert(campaign(answer), Campaign), Overrides(), "advice")]
+    specs = [run.spec for run in plan(loaded(answer, tmp_path), Overrides(), "advice")]
     assert {(spec.nodes, spec.options["config"]["voters"]) for spec in specs} == {(nodes, 5)}
     assert {spec.env for spec in specs if any(fault.permanent for fault in spec.faults)} == {"sim", "process"}
