@@ -50,12 +50,13 @@ $(RUNTIME): requirements.lock pyproject.toml
 	@touch $@
 
 # Bytecode is written for the first stage's packages. Most modules of the tools are never imported.
+# The lock is complete. If an old pip resolves it, a dependency with an extra gets its newest version instead of the pin.
 $(TOOLS): $(RUNTIME)
 	@echo "installing the development tools"
 	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip --default-pip >/dev/null
 	@$(BIN)/python -m compileall -qq -j0 -x 'site-packages/.*/tests/' $(VENV)/lib \
 	  checkers harness nemeses nodes workloads || true
-	@$(INSTALL) --require-hashes -r requirements.lock
+	@$(INSTALL) --require-hashes --no-deps -r requirements.lock
 	@touch $@
 
 # Only the modules that have changed are compiled again.
