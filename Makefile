@@ -14,7 +14,7 @@ STEPS ?=
 BASE ?= main
 FLAGS ?=
 PACKAGE ?= harness
-BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
+BENCH ?= speed.simulation speed.linearizability speed.transactions
 
 .DEFAULT_GOAL := help
 .PHONY: help runtime tools setup demo fleet-demo test gate nightly lint bench quick bugs wheel docs pages modules reference screenshot clean
@@ -27,7 +27,7 @@ help:
 	@echo "make gate           decide whether the changes to protocols since BASE=main can be merged"
 	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
 	@echo "make lint           check formatting, lint rules, types and imports"
-	@echo "make bench          run the benchmarks (minutes); BENCH=growth runs only benchmarks/growth.py"
+	@echo "make bench          run three benchmarks (minutes); BENCH=speed.growth picks from benchmarks/README.md"
 	@echo "make quick          run the quick campaign"
 	@echo "make bugs           check that each planted bug is caught"
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
@@ -91,7 +91,7 @@ lint: $(TOOLS)
 	$(BIN)/lint-imports
 
 bench: $(STAMP)
-	@for name in $(BENCH); do echo "== $$name"; $(BIN)/python benchmarks/$$name.py || exit 1; done
+	@for name in $(BENCH); do echo "== $$name"; $(BIN)/python -m benchmarks.$$name || exit 1; done
 
 quick: $(STAMP)
 	$(BIN)/splitbrain run quick

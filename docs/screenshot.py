@@ -80,7 +80,15 @@ def readme_pictures(browser: str, directory: str) -> None:
 def failed_gate(directory: str) -> Path:
     """Gate the walkthrough's change in a clone of the last commit, and return the store."""
     run(
-        [sys.executable, "benchmarks/gate.py", f"first/{PULL_REQUEST}", "--jobs=1", "--store", directory],
+        [
+            sys.executable,
+            "-m",
+            "benchmarks.detection.gate",
+            f"first/{PULL_REQUEST}",
+            "--jobs=1",
+            "--store",
+            directory,
+        ],
         str(DOCS.parent),
     )
     return Path(directory, f"{PULL_REQUEST}-1")

@@ -281,11 +281,6 @@ def test_docs_and_generated_files_import_only_splitbrain() -> None:
     assert [line for text in texts for line in statement.findall(text)] == []
 
 
-def test_no_benchmark_hides_a_package() -> None:
-    """A script's folder is the first place that it imports from."""
-    assert {path.stem for path in (ROOT / "benchmarks").glob("*.py")}.isdisjoint(PACKAGES)
-
-
 DOCSTRING = re.compile(r'"""[^\s"\\]')
 """the usual beginning of a module, which saves parsing it"""
 

@@ -1,4 +1,4 @@
-# The published bugs of benchmarks/published_bugs.py. Add to this list, and never remove a bug that the hunt misses.
+# The published bugs of benchmarks/detection/published_bugs.py. Add to this list, and never remove a bug that the hunt misses.
 #
 # `system` is a client file or a Compose file, relative to the project, or a built-in adapter. `symptoms` are patterns
 # of the anomalies that the bug causes. `buggy` and `fixed` add to the bug's `install`, and set its `config` or

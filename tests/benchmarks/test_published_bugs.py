@@ -2,7 +2,16 @@
 
 import pytest
 
-from benchmarks.published_bugs import ROOT, Bug, Hunt, KnownFailure, Version, _hits, _unexplained, read_bugs
+from benchmarks.detection.published_bugs import (
+    ROOT,
+    Bug,
+    Hunt,
+    KnownFailure,
+    Version,
+    _hits,
+    _unexplained,
+    read_bugs,
+)
 from splitbrain_loader import load
 
 BUG = Bug(

@@ -1,10 +1,10 @@
-"""The histories that benchmarks/growth.py measures are decided without a search, so their size hardly matters."""
+"""The histories of benchmarks/speed/growth.py are decided without a search, so their size hardly matters."""
 
 from __future__ import annotations
 
 import pytest
 
-from benchmarks import datatypes, histories
+from benchmarks.speed import datatypes, histories
 from checkers.linearizability.checker import Linearizability
 from checkers.record import Record
 

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-from importlib import import_module
 from importlib.metadata import EntryPoint
-from pathlib import Path
 
 import pytest
 
@@ -18,6 +16,7 @@ from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes import systems
 from nodes.gossip.messages import Compare, Missing
+from tests.fleet.hybrid import dying_voters
 
 
 def test_the_default_run_checks_notes_tasks_and_locks_and_replaces_a_voter(tmp_path):
@@ -121,22 +120,16 @@ def test_a_run_repeats_byte_for_byte(tmp_path):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "other" / file).read_bytes()
 
 
-@pytest.fixture
-def benchmark(monkeypatch):
-    monkeypatch.syspath_prepend(Path(__file__).parents[3] / "benchmarks")
-    return import_module("hybrid")
+@pytest.mark.nightly
+def test_leaders_that_die_in_turn_are_replaced():
+    assert dying_voters.problems(dying_voters.scenario_spec(10, seed=1, wait_s=1.0, speed=8)) == []
 
 
 @pytest.mark.nightly
-def test_the_scenario_of_the_benchmark_passes_on_a_small_cluster(benchmark):
-    assert benchmark.scenario(benchmark.scenario_spec(10, seed=1, wait_s=1.0, speed=8)) == []
-
-
-@pytest.mark.nightly
-def test_the_scenario_of_the_benchmark_fails_without_replacement(benchmark):
-    spec = benchmark.scenario_spec(10, seed=1, wait_s=1.0, speed=8)
+def test_leaders_that_die_are_not_replaced_without_a_healthy_candidate():
+    spec = dying_voters.scenario_spec(10, seed=1, wait_s=1.0, speed=8)
     spec.options["config"]["healthy_after_ms"] = 60_000
-    assert any("did not get back" in line for line in benchmark.scenario(spec))
+    assert any("did not get back" in line for line in dying_voters.problems(spec))
 
 
 def test_only_the_hybrid_hunts_with_the_combined_workload():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.attribution import Situation, shares
+from benchmarks.detection.attribution import Situation, shares
 from harness.gating import origin
 from harness.gating.attribution import ALONE, BASE, UPGRADING, Outcome
 from harness.planning.spec import RunSpec

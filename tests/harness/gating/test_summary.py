@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from benchmarks.gate import amber_rows
+from benchmarks.detection.gate import amber_rows
 from harness.gating import deployment, reports, skipped, terminal, timing
 from harness.gating.answers import Answer, Finding, Place, joined, numbered_lines
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section

@@ -1,10 +1,10 @@
-"""No recipe or cost scenario is added without a stored bug that needs it (benchmarks/needed/)."""
+"""No recipe or cost scenario is added without a stored bug that needs it (benchmarks/detection/needed/)."""
 
 import pytest
 import yaml
 
+from benchmarks.detection.needed.experiments import kind_of, needs_recipe
 from benchmarks.earlier import ROOT
-from benchmarks.needed.experiments import kind_of, needs_recipe
 from harness.gating.resources.long_runs import ABSENCE, BOUNDED, GROWING
 from harness.gating.resources.troubles import TROUBLES
 from harness.gating.scenarios import SCENARIOS
@@ -13,7 +13,7 @@ from harness.planning.spec import RunSpec
 
 
 def test_every_recipe_and_scenario_is_listed_once():
-    parts = yaml.safe_load((ROOT / "benchmarks/needed/cases.yaml").read_text())
+    parts = yaml.safe_load((ROOT / "benchmarks/detection/needed/cases.yaml").read_text())
     recipes = [recipe.name for recipe in (*short_recipes.RECIPES, *generate_long_run.RECIPES)]
     scenarios = {*SCENARIOS, GROWING, BOUNDED, ABSENCE, *map(kind_of, TROUBLES)}
     assert sorted(name for part in parts.values() for name in part) == sorted([*recipes, *scenarios])

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import hybrid_containers
 from fleet.client import Fleet
 from harness.live.containers.image import ensure
 from tests.fleet.processes import until
+from tests.harness.live import hybrid_containers
 from tests.harness.live.engines import held_engine
 from tests.harness.live.ssh_hosts import Hosts
 
@@ -62,19 +62,18 @@ def test_over_ssh(call, tmp_path_factory: pytest.TempPathFactory) -> None:
 
 @pytest.mark.needs("docker")
 @pytest.mark.usefixtures("engine")
-def test_the_container_benchmark_passes_and_fails_without_replacement(monkeypatch, capsys) -> None:
-    small = "--nodes 4 --voters 3 --deaths 1 --claims 5 --ratio-max inf --replace-after".split()  # noqa: SIM905
-    assert hybrid_containers.main([*small, "1"]) == 0, capsys.readouterr().out
-    # Nobody is replaced for an hour, and the benchmark does not wait for that.
-    survive = hybrid_containers.survive
+def test_tasks_and_notes_survive_a_destroyed_leader() -> None:
+    with hybrid_containers.started(nodes=4, voters=3, replace_after_s=1) as cluster:
+        hybrid_containers.survive(cluster, deaths=1, wait_s=1)
 
-    def impatient(cluster, deaths, _):
+
+@pytest.mark.needs("docker")
+@pytest.mark.usefixtures("engine")
+def test_a_destroyed_leader_is_not_replaced_before_the_waiting_time(monkeypatch) -> None:
+    with hybrid_containers.started(nodes=4, voters=3, replace_after_s=3600) as cluster:
         monkeypatch.setattr(hybrid_containers, "PATIENCE_S", 15.0)
-        survive(cluster, deaths, 0)
-
-    monkeypatch.setattr(hybrid_containers, "survive", impatient)
-    assert hybrid_containers.main([*small, "3600"]) == 1
-    assert "is replaced" in capsys.readouterr().out.splitlines()[-1]
+        with pytest.raises(hybrid_containers.FailedError, match="is replaced"):
+            hybrid_containers.survive(cluster, deaths=1, wait_s=0)
 
 
 @pytest.mark.nightly

@@ -1,4 +1,4 @@
-"""A schedule that the simulator found reproduces its bug in containers. benchmarks/replays.py measures how often."""
+"""A schedule that the simulator found reproduces its bug in containers."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from benchmarks import replays
 from harness.running.run import Outcome, execute
 from nemeses.schedule import Schedule
+from tests.harness.live.containers.found_schedule import found, seen_by_clients
 from tests.harness.live.engines import held_engine
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker")]
@@ -28,7 +28,7 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
 
 def test_a_schedule_found_by_simulation_shows_its_bug_in_containers(engine: Any, tmp_path: Path) -> None:
     del engine
-    spec, schedule = replays.found(BUG)
+    spec, schedule = found(BUG)
     assert all(isinstance(fault.target, str) for fault in schedule.faults)
     live = msgspec.structs.replace(spec, env="docker")
 
@@ -36,6 +36,6 @@ def test_a_schedule_found_by_simulation_shows_its_bug_in_containers(engine: Any,
         spec = msgspec.structs.replace(live, bug=bug)
         return execute(spec, tmp_path / name, schedule=faults, report=False)
 
-    assert any(replays.seen_by_clients(played(f"bug-{n}", schedule, BUG)) for n in range(REPLAYS))
+    assert any(seen_by_clients(played(f"bug-{n}", schedule, BUG)) for n in range(REPLAYS))
     for outcome in (played("sound", schedule, None), played("empty", Schedule(), BUG)):
         assert outcome.verdict == "valid", [(r.checker, r.why) for r in outcome.results]

@@ -1,1 +1,0 @@
-"""Other systems that benchmarks measure beside ours, and their common parts."""
