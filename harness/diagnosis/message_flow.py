@@ -51,19 +51,21 @@ def periodic(activities: Sequence[Activity]) -> list[bool]:
 
     A message repeats the last one of its type on its link if it has the same content and fate, and neither node has
     crashed since. If a timer alone caused it, counters and clocks in it may differ. The timers and changes of state
-    that come with such messages repeat, too.
+    that come with such messages repeat, too. A duplicate that the network made is no repetition, nor is what its
+    receiver sends because of it, unless the original was a heartbeat.
     """
     timed = _caused_by_timers(activities)
     ticking = _ticking([one for one, is_timed in zip(activities, timed, strict=True) if is_timed])
     flags = [False] * len(activities)
     last: dict[tuple[str, str, str], object] = {}
+    duplicates = _duplicates(activities, timed)
     for n, one in enumerate(activities):
         if one.kind == TRACE and one.type in ENDS:
             last = {link: content for link, content in last.items() if one.src not in link[:2]}
         elif one.kind == MESSAGE:
             ignored = SERIALS | ticking[one.type] if timed[n] else SERIALS
             content = one.fate, {name: value for name, value in one.body.items() if name not in ignored}
-            flags[n] = last.get(link := (one.src, one.dst, one.type)) == content
+            flags[n] = last.get(link := (one.src, one.dst, one.type)) == content and n not in duplicates
             last[link] = content
     _add_steps(activities, flags)
     return flags
@@ -82,6 +84,22 @@ def _caused_by_timers(activities: Sequence[Activity]) -> list[bool]:
         found.append(one.kind == MESSAGE and (one.sent_step, one.src) in idle)
         if (found[-1] or one.kind == TIMER) and _step(one) not in busy:
             idle.add(_step(one))
+    return found
+
+
+def _duplicates(activities: Sequence[Activity], timed: Sequence[bool]) -> set[int]:
+    """Return the indexes of a simulation's duplicated messages and of those that they caused, without heartbeats."""
+    last: dict[tuple[int, str, str, str], dict[str, Any]] = {}
+    steps: set[tuple[int, str]] = set()
+    found = set()
+    for n, one in enumerate(activities):
+        if one.kind == MESSAGE and one.sent_step and not timed[n]:
+            sending = one.sent_step, one.src, one.dst, one.type
+            if last.get(sending) == one.body or (one.sent_step, one.src) in steps:
+                found.add(n)
+            if last.get(sending) == one.body and one.fate == DELIVERED:
+                steps.add(_step(one))
+            last[sending] = one.body
     return found
 
 
