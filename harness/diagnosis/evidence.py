@@ -112,7 +112,8 @@ def _order(case: Case, worst: Incident) -> str:
     read, proof = worst.damage.read, worst.damage.proof
     if read is None or proof is None or worst.kind not in ("stale read", "lost write"):
         return ""
-    gap = f"{prose.duration(read.invoke.time - end_time(proof))} " if case.is_timed else ""
+    gap_ns = read.invoke.time - end_time(proof)
+    gap = f"{prose.duration(gap_ns)} " if case.is_timed and gap_ns else ""
     if proof.invoke.f in READS:
         known = f"another read had returned {prose.plain(value_read(proof))}"
     else:

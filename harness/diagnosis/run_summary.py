@@ -7,6 +7,7 @@ from textwrap import shorten
 from typing import Any
 
 from checkers.declarations import Topic
+from checkers.labels import label
 from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import NOT_CHECKED, Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
@@ -28,10 +29,10 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
         result, worst = found[0]
         damage = declared.meaning(declared.anomaly_type(result, worst.type), worst)
         text = ". ".join(part for part in (damage, worst.explanation) if part) or result.why
-        return f"{result.checker}: {shorten(text, WHY_MAX, placeholder=MORE)}"
+        return f"{label(result.checker)}: {shorten(text, WHY_MAX, placeholder=MORE)}"
     for result in warned(results) if verdict == "valid" else results:
         if result.verdict == verdict and result.why:
-            return f"{result.checker}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
+            return f"{label(result.checker)}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
     return ""
 
 

@@ -11,6 +11,7 @@ from threading import Event, Thread
 
 from rich.console import Console
 
+from checkers.labels import label
 from harness.campaigns.display import announce
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
@@ -124,7 +125,7 @@ def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]
         if entry.verdict == "unknown":
             both.count_unknown(entry.undecided, Reason(1, entry.seed, entry.why))
     for checker, reason in short.unknowns.items():
-        both.count_unknown(checker, Reason(reason.runs, reason.seed, f"{checker}: {reason.why}"))
+        both.count_unknown(checker, Reason(reason.runs, reason.seed, f"{label(checker)}: {reason.why}"))
     reasons = sorted(both.unknowns.values(), key=lambda reason: -reason.runs)
     return [
         *(
