@@ -244,12 +244,17 @@ class NemesisDriver:
             await runtime.sleep_until(runtime.now() + POLL_NS)
 
     async def _outlast_waits(self, number: int, fault: Fault) -> None:
-        """Keep a fault active for as long as the later ``after_write`` faults that overlap it are delayed."""
+        """Keep a fault active for as long as the later ``after_write`` faults that overlap it are delayed.
+
+        This has a deadline, because those faults may in turn be waiting for this one to end.
+        """
         later = list(enumerate(self._planned))[number + 1 :]
         waiting = [n for n, one in later if one.after_write and one.start_ms < fault.stop_ms]
         if not waiting:
             return
-        while self._begun <= waiting[-1] and not self._watch.over():
+        write_ns = self._awaited.limit_ns if self._awaited else 0
+        deadline_ns = self._runtime.now() + (waiting[-1] - number) * (READY_NS + write_ns)
+        while self._begun <= waiting[-1] and not self._watch.over() and self._runtime.now() < deadline_ns:
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
         await self._watch.sleep_until(self._runtime, self._origin_ns + fault.stop_ms * MS)
 

@@ -11,13 +11,16 @@ from harness.running.run import execute
 from nemeses.fault import Fault
 
 
-@pytest.fixture
-def run(monkeypatch, tmp_path):
+@pytest.fixture(autouse=True)
+def awaits_writes(monkeypatch):
     for module in ("endings", "phases"):
         monkeypatch.setattr(
             f"harness.running.{module}.awaited_write", lambda _, reads: AwaitedWrite(reads, 5 * SECOND)
         )
 
+
+@pytest.fixture
+def run(tmp_path):
     def after_killing(target, **checker):
         schedule = [
             Fault(start_ms=1500, stop_ms=1600, family="kill", shape="explicit", target=target),
@@ -45,3 +48,15 @@ def test_a_cluster_that_never_writes_is_healed_and_does_not_pass(run, may_fail, 
     [kill] = [fault for fault in faults(history) if fault.start]
     assert outcome.verdict == verdict
     assert kill.stop.time - kill.start.time > 5 * SECOND
+
+
+def test_faults_that_wait_for_one_another_still_end(tmp_path):
+    pause = {"family": "pause", "shape": "one", "target": "one"}
+    schedule = [
+        Fault(start_ms=0, stop_ms=5000, family="restart", shape="explicit", target=("n0",)),
+        Fault(start_ms=1000, stop_ms=2000, family="restart", shape="explicit", target=("n1",)),
+        Fault(start_ms=3000, stop_ms=3500, after_write=True, **pause),
+    ]
+    spec = RunSpec(nodes=5, seed=1, rate=1, time_limit=6, faults=schedule)
+    execute(make_plan(spec), tmp_path, report=False)
+    assert [fault for fault in faults(list(read(tmp_path / "history.jsonl"))) if fault.stop]
