@@ -45,7 +45,9 @@ def points(decision: Decision) -> list[Point]:
     distinct: dict[tuple[str, str], Point] = {}
     for point in (*weak, *(point for section in sections for point in _warnings(section))):
         distinct.setdefault((point.section.protocol, point.text), point)
-    return list(distinct.values())
+    found = list(distinct.values())
+    # A terminal shows only the first few, and a weakened check can hide any failure.
+    return [*found[:1], *sorted(found[1:], key=lambda point: point.section.question != CHECKED)]
 
 
 def _weaknesses(section: Section) -> list[str]:

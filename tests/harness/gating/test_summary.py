@@ -106,7 +106,7 @@ def test_no_weakness_and_no_edit_to_a_check_is_left_out():
     assert mentions(reports.markdown(decision), *names)
     shown = printed(decision)
     assert screen_lines(shown) <= 8 - 1
-    assert mentions(shown, f"{sum(name not in shown for name in names)} more")
+    assert mentions(shown, names[4], names[0], f"{sum(name not in shown for name in names)} more")
 
 
 @pytest.mark.parametrize(
