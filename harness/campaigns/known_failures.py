@@ -8,7 +8,8 @@ comparison ignores settings that a hunt randomizes, unless the campaign sets the
 
 A recurring failure counts toward the gate only if the campaign *covers* it. A campaign covers a failure if one of its
 runs is expected to be valid and has the same system and workload. That run must also include all the fault types,
-checkers and options of the shrunk failure. A hunt covers every failure that it could have generated itself.
+checkers and options of the shrunk failure, except the number of keys, which shrinking lowers. A hunt covers every
+failure that it could have generated itself.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.planning.system_registry import under_test
 from harness.running.replay import SCHEDULE_FILE, load_spec
+from harness.shrinking.real_candidates import KEY_OPTIONS
 from harness.shrinking.real_search import REPEATS
 from harness.shrinking.regression import FILE as TEST_FILE
 from harness.shrinking.regression import regression
@@ -123,12 +125,13 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
     """Return whether ``spec`` has ``failure``'s system and workload, and all its families, checkers and options."""
+    shrinkable = tuple(f"workload.{name}=" for name in KEY_OPTIONS)
     return (
         same_system(spec, failure)
         and spec.workload == failure.workload
         and families(failure) <= families(spec)
         and set(failure.checkers) <= set(spec.checkers)
-        and set(settings(failure)) <= set(settings(spec))
+        and {one for one in settings(failure) if not one.startswith(shrinkable)} <= set(settings(spec))
     )
 
 

@@ -118,6 +118,11 @@ def test_the_gate_counts_what_the_campaign_asks_for(
     assert ("not counted" in out) is not counts
 
 
+@pytest.mark.parametrize(("option", "counts"), [("keys", True), ("read_percent", False)])
+def test_a_failure_counts_although_shrinking_left_it_fewer_keys(option: str, counts: bool) -> None:
+    assert known.asks(RunSpec(), RunSpec(options={"workload": {option: 1}})) is counts
+
+
 def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
     run(call, f"{CAMPAIGN}gate: {{max_recovery_s: 1.0}}\n")
