@@ -1,6 +1,6 @@
 """Compares a command's whole output with a file, so that a change of wording is seen in review.
 
-``SPLITBRAIN_UPDATE_GOLDEN=1`` writes the files instead.
+``SPLITBRAIN_UPDATE_GOLDEN=1`` writes the files instead. For the tutorials, see tests/docs/pages.py.
 """
 
 from __future__ import annotations
@@ -33,15 +33,29 @@ def screen_lines(output: str) -> int:
     return sum(max(1, math.ceil(len(line) / COLUMNS)) for line in without_progress(output).splitlines())
 
 
-def assert_golden(name: str, output: str, varying: dict[str, str] | None = None) -> None:
-    """Compare the output with the file ``name``. ``varying`` maps further patterns to what stands for them."""
+def masked(output: str, varying: dict[str, str] | None = None) -> str:
+    """Replace times and ids. ``varying`` maps further patterns to what stands for them."""
     text = without_progress(output)
     for pattern, fixed in (_VARYING | (varying or {})).items():
         text = re.sub(pattern, fixed, text)
-    path = DIRECTORY / f"{name}.txt"
-    if os.environ.get("SPLITBRAIN_UPDATE_GOLDEN"):
-        DIRECTORY.mkdir(exist_ok=True)
-        path.write_text(text, "utf-8")
-    expected = path.read_text("utf-8")
+    return text
+
+
+def is_updating() -> bool:
+    return bool(os.environ.get("SPLITBRAIN_UPDATE_GOLDEN"))
+
+
+def assert_same(path: Path, expected: str, text: str) -> None:
+    """Assert that ``text`` is what the file at ``path`` expects."""
     difference = "".join(unified_diff(expected.splitlines(keepends=True), text.splitlines(keepends=True)))
     assert text == expected, f"{path} differs; accept it with SPLITBRAIN_UPDATE_GOLDEN=1\n{difference}"
+
+
+def assert_golden(name: str, output: str, varying: dict[str, str] | None = None) -> None:
+    """Compare the ``masked`` output with the file ``name``."""
+    text = masked(output, varying)
+    path = DIRECTORY / f"{name}.txt"
+    if is_updating():
+        DIRECTORY.mkdir(exist_ok=True)
+        path.write_text(text, "utf-8")
+    assert_same(path, path.read_text("utf-8"), text)

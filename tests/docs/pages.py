@@ -4,6 +4,8 @@
 - A link with the name of a file in a directory of ``examples/`` tells the reader to copy that file.
 - In blocks of ``sh``, each line is a command that must return 0, or N if ``# exit N`` follows it.
 - The commands must print each line in a block of ``output``, apart from its numbers and what ``...`` stands for.
+- A tutorial omits nothing, and is its own golden file: the ``output`` that directly follows a block of ``sh`` is all
+  that it prints, apart from what varies. ``SPLITBRAIN_UPDATE_GOLDEN=1`` writes the real output into the page.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests import golden
 from tests.command_line import Call, Called
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -23,8 +26,18 @@ FILE = re.compile(r"^```(?:python|yaml|toml|dockerfile)\n# (\S+)\n(.*?)^```$", r
 COMMANDS = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 EXAMPLE = re.compile(r"\[((?:\w+/)*([\w.]+))\]\((\.\./examples/\w+/\2)\)")
 OUTPUT = re.compile(r"^```output\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+STEP = re.compile(rf"{COMMANDS.pattern}(?:\n\n{OUTPUT.pattern})?", re.MULTILINE | re.DOTALL)
+NUMBER = r"\d+([,.]\d+)*"
 PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
 """a command of ours that needs no shell"""
+REAL_RUNS = {
+    r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
+    r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",
+    r"(?m)^(Details|Cause|Faults|Log|Also): .*\n": "",
+    r"(?m)^warning: .*(overloaded| s late|CPU).*\n": "",
+    r"\b(run|fault|node|operation|case)s\b": r"\1",
+}
+"""what varies on a real cluster: how far a failure shrinks, its proof, the machine's load, and plurals"""
 
 
 def text(page: str) -> str:
@@ -44,7 +57,7 @@ def is_printed(shown: str, output: str) -> bool:
     """Return whether a line of ``output`` contains the line that a page shows."""
 
     def plain(line: str) -> str:
-        return re.sub(r"\d+([,.]\d+)*", "0", " ".join(line.split()))
+        return re.sub(NUMBER, "0", " ".join(line.split()))
 
     pattern = ".*".join(re.escape(plain(part)) for part in shown.split("..."))
     return any(re.search(pattern, plain(line)) for line in output.splitlines())
@@ -74,22 +87,52 @@ def _execute(line: str, folder: Path, call: Call | None) -> Called:
     return Called(done.returncode, done.stdout, done.stderr)
 
 
+def _check_whole_output(page: str, number: int, output: str, varying: dict[str, str]) -> None:
+    """Assert that the page shows all the output of its step ``number``."""
+    source = text(page)
+    step = list(STEP.finditer(source))[number]
+    shown, printed = (golden.masked(one, varying | {NUMBER: "0"}) for one in (step[2] or "", output))
+    if shown == printed or not golden.is_updating():
+        golden.assert_same(DOCS / page, shown, printed)
+        return
+    lines = "".join(f"{line.rstrip()}\n" for line in golden.without_progress(output).splitlines())
+    block = f"```sh\n{step[1]}```" + (f"\n\n```output\n{lines}```" if lines else "")
+    (DOCS / page).write_text(source[: step.start()] + block + source[step.end() :], encoding="utf-8")
+
+
 def follow(
-    page: str, folder: Path, call: Call | None = None, *, campaign_flags: tuple[str, str] = ("", "")
+    page: str,
+    folder: Path,
+    call: Call | None = None,
+    *,
+    campaign_flags: tuple[str, str] = ("", ""),
+    varying: dict[str, str] | None = None,
+    until: str | None = None,
 ) -> int:
     """Run the page's commands in a folder, in order. Returns how many there are.
 
     With ``call``, which must work in that folder, our commands run in this process and need not import everything
     again. ``campaign_flags`` are added to each ``splitbrain run``, to make it shorter: the first if it must pass,
     the second if it must fail.
+
+    With ``varying``, the page is a tutorial. It maps patterns of what varies, besides times, ids and numbers, to what
+    stands for them. The output of a step with added flags is not compared. ``until`` is the heading at which to stop.
     """
-    output = ""
-    for command in commands(page):
-        line, _, code = command.partition("  # exit ")
-        if line.startswith("splitbrain run "):
-            line += f" {campaign_flags[bool(code)]}"
-        done = _execute(line, folder, call)
-        assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
-        output += done.out
-    check_output(page, output)
-    return len(commands(page))
+    source = text(page)
+    steps = COMMANDS.findall(source if until is None else source[: source.index(f"\n## {until}\n")])
+    outputs = []
+    for number, step in enumerate(steps):
+        output, is_as_shown = "", True
+        for command in step.splitlines():
+            line, _, code = command.partition("  # exit ")
+            if line.startswith("splitbrain run ") and (flags := campaign_flags[bool(code)]):
+                line, is_as_shown = f"{line} {flags}", False
+            done = _execute(line, folder, call)
+            assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
+            output += done.out
+        if varying is not None and is_as_shown:
+            _check_whole_output(page, number, output, varying)
+        outputs.append(output)
+    if varying is None:
+        check_output(page, "".join(outputs))
+    return len("".join(steps).splitlines())
