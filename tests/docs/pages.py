@@ -34,7 +34,7 @@ REAL_RUNS = {
     r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
     r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",
     r"(?m)^(Details|Cause|Faults|Log|Also): .*\n": "",
-    r"(?m)^warning: .*(overloaded| s late|CPU).*\n": "",
+    r"(?m)^warning\b.*(overloaded| s late|CPU|little was tested).*\n": "",
     r"\b(run|fault|node|operation|case)s\b": r"\1",
 }
 """what varies on a real cluster: how far a failure shrinks, its proof, the machine's load, and plurals"""

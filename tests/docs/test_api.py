@@ -45,6 +45,7 @@ def test_the_pages_word_for_word(tmp_path: Path) -> None:
     for page in ("api.md", "pytest.md"):
         assert len(pages.files(page)) == pages.text(page).count("```python")
         pages.write(page, tmp_path)
+    (tmp_path / "test_service.py").unlink()  # test_tutorial_pytest.py runs it
     for name, text in PROJECT.items():
         (tmp_path / name).write_text(text)
     out = pytest_in(tmp_path, "-rP", "--splitbrain-effort=0.003")

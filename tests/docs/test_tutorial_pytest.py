@@ -1,4 +1,4 @@
-"""docs/tutorial.md: its client file and its pytest gate, against the service of ``splitbrain init``."""
+"""docs/pytest.md: its test of the service of ``splitbrain init``."""
 
 from __future__ import annotations
 
@@ -6,11 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.init_templates import SERVICE
+from harness.cli.init_templates import CLIENT, SERVICE
 from tests.api.projects import pytest_in
 from tests.docs import pages
-
-PAGE = "tutorial.md"
 
 
 @pytest.mark.nightly
@@ -19,9 +17,9 @@ PAGE = "tutorial.md"
     [(True, "= 1 failed"), (False, "= 5 passed in ")],
 )
 def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads: bool, summary: str) -> None:
-    assert len(pages.files(PAGE)) == pages.text(PAGE).count("```python")
-    pages.write(PAGE, tmp_path)
+    (tmp_path / "test_service.py").write_text(pages.files("pytest.md")["test_service.py"])
     (tmp_path / "splitbrain").mkdir()
+    (tmp_path / "splitbrain" / "client.py").write_text(CLIENT)
     service = SERVICE.replace("BACKUP_READS = True", f"BACKUP_READS = {backup_reads}")
     (tmp_path / "splitbrain" / "service.py").write_text(service)
     # One seed is not enough: if the killed backup restarts slowly, it may serve no stale read in that run.
