@@ -150,10 +150,14 @@ class ElectionRules(Stepwise):
             self._check_election(term, self._leaders[term][0], time)
 
     def _check_restriction(self, n: Mirror, candidate: Mirror, term: int, index: int, time: int) -> None:
-        """Report a vote for a candidate whose log is less up-to-date than the voter's own (Raft paper, 5.4.1)."""
+        """Report a vote for a candidate whose log is less up-to-date than the voter's own (Raft paper, 5.4.1).
+
+        A vote for a node that has already won the term elects nobody, so it needs no comparison of logs.
+        """
         stood, theirs = candidate.stood
         own = n.last_entry()
-        if stood != term or theirs >= own:
+        has_won = term in self._leaders and self._leaders[term][0] == candidate.name
+        if stood != term or theirs >= own or has_won:
             return
         self._note(
             "ElectionRestriction",

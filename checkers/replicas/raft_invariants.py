@@ -7,7 +7,7 @@ The names come from Figure 3 of the Raft paper and from etcd's TLA+ specificatio
 | ElectionSafety | a term has at most one leader |
 | SingleVote | a node votes for at most one candidate in a term, even after a restart |
 | LeaderCampaigned | a leader leaves its role only by becoming a follower (figure 4) |
-| ElectionRestriction | a node votes only for candidates whose log is at least as up-to-date as its own (5.4.1) |
+| ElectionRestriction | a node helps to elect only candidates whose log is at least as up-to-date as its own (5.4.1) |
 | LeaderAppendOnly | a leader never removes entries from its own log |
 | LogMatching | if two logs have an entry with the same index and term, they are equal up to there |
 | LeaderCompleteness | a new leader holds every entry that was committed in earlier terms |

@@ -296,6 +296,12 @@ def test_rejects_and_accepts(name: str) -> None:
     assert judge(*good).result().verdict == "valid"
 
 
+def test_a_vote_for_the_winner_of_a_term_needs_no_comparison_of_logs() -> None:
+    stood = [*BASE, append("n0", 1, A), role("n2", "candidate", 2), vote("n1", "n2", 2)]
+    assert types(*stood, vote("n0", "n2", 2), lead("n2", 2)) == ["ElectionRestriction"]
+    assert types(*stood, lead("n2", 2), vote("n0", "n2", 2)) == []
+
+
 def test_a_restart_may_bring_back_an_earlier_log() -> None:
     """The truncation and what followed were not on disk yet: the mirror must be the log before them."""
     before = [*BASE, append("n1", 1, A, B, (1, "c1:3")), truncate("n1", 1), append("n1", 2, C), killed("n1")]
