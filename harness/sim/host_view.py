@@ -35,9 +35,10 @@ class HostView:
         elif type(event) is Timer:
             self._timers.discard(event.name)
         for effect in self.effects:
-            if type(effect) is SetTimer:
+            kind = type(effect)
+            if kind is SetTimer:
                 self._timers.add(effect.name)
-            elif type(effect) is CancelTimer:
+            elif kind is CancelTimer:
                 self._timers.discard(effect.name)
 
     @property

@@ -56,13 +56,15 @@ def shown(value: Any) -> str:
 def copied(value: Any) -> Any:
     """Return a value that later steps cannot change. Raises TypeError if the copy could never equal it."""
     kind: Any = type(value)
-    if kind in _SCALARS or (isinstance(value, msgspec.Struct) and value.__struct_config__.frozen):
+    if kind in _SCALARS:
         return value
     if kind is tuple or kind is list:
         return kind(map(copied, value))
-    if isinstance(value, Mapping):
+    if isinstance(value, msgspec.Struct) and value.__struct_config__.frozen:
+        return value
+    if kind is dict or (kind is not set and isinstance(value, Mapping)):  # abstract classes are slow to test
         return {key: copied(item) for key, item in value.items()}
-    if isinstance(value, AbstractSet):
+    if kind is set or isinstance(value, AbstractSet):
         return set(value)
     copy = deepcopy(value)
     if copy != value:
@@ -133,7 +135,7 @@ class Agreed(Watch):
         if value == before:
             return False
         known = len(self._first)
-        if isinstance(value, Mapping):
+        if type(value) is dict or isinstance(value, Mapping):
             before = before if type(before) is dict else {}
             self._checked[step.node] = {
                 key: before[key] if before.get(key, _ABSENT) == item else self._agree(key, item, step)

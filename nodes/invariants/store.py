@@ -26,7 +26,7 @@ DESERVING = {
 """error code -> the types of the valid requests that may get it"""
 REQUESTS_MAX = 512
 """After this many requests the check starts afresh, so that long runs stay cheap."""
-RELOADS = frozenset({*range(4, 48, 4), 64, 128, 256, REQUESTS_MAX})
+RELOADS = frozenset({4, 8, 16, 32, 64, 128, 256, REQUESTS_MAX})
 """after how many requests the store is dumped and loaded"""
 BYTES_MAX = 10_000
 """the separate store skips larger requests"""
