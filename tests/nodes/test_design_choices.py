@@ -37,32 +37,28 @@ def checked_subclass(monkeypatch, core):
     return checked("mine")
 
 
-class Reluctant(Raft):
-    """Lets its first two election timeouts pass."""
+class OtherTimer(Raft):
+    """Gives its election timer another name."""
 
-    def _on_election_timeout(self, usual=Raft._on_election_timeout):
-        self.timeouts = getattr(self, "timeouts", 0) + 1
-        if self.timeouts > 2:
-            usual(self)
-        else:
-            self._reset_election_timer()
+    def _reset_election_timer(self):
+        self._out.append(replace(self._election_timer, name="timeout"))
 
 
-class ReluctantAndHasty(Reluctant):
+class OtherTimerAndHasty(OtherTimer):
     def handle(self, event, now):
         return [replace(e, after=None) if type(e) is Send else e for e in super().handle(event, now)]
 
 
 def test_another_choice_warns_in_a_subclass_and_fails_in_our_core(monkeypatch):
-    result = checked_subclass(monkeypatch, Reluctant)
+    result = checked_subclass(monkeypatch, OtherTimer)
     assert (result.verdict, [one.type for one in result.tolerated]) == ("valid", [DEPARTED])
-    monkeypatch.setattr(Raft, "_on_election_timeout", Reluctant._on_election_timeout)
+    monkeypatch.setattr(Raft, "_reset_election_timer", OtherTimer._reset_election_timer)
     assert checked("raft").why.endswith(CHOICE)
     assert "choice" not in CHOICE, "a failure must not read as if it were intended"
 
 
 def test_requirements_are_still_checked_after_a_warning(monkeypatch):
-    result = checked_subclass(monkeypatch, ReluctantAndHasty)
+    result = checked_subclass(monkeypatch, OtherTimerAndHasty)
     assert (result.verdict, len(result.tolerated)) == ("invalid", 1)
     assert result.why.endswith(REQUIREMENT)
 

@@ -6,45 +6,39 @@ some steps in each set of circumstances.
 
 from __future__ import annotations
 
-from typing import Any
-
-from nodes.kernel import Now, Receive, Start
+from nodes.description import Host
+from nodes.kernel import Now, Receive
 from nodes.raft.core import Raft
 from nodes.raft.invariants import membership, snapshots
-from nodes.raft.invariants.observed import Node, names, sent
+from nodes.raft.invariants.observed import KEPT_MAX, Node, names, sent
 from nodes.raft.invariants.violation import ViolationError, supposing
 from nodes.raft.messages import RequestVote, Vote
 
 
-def try_out(node: Node, now: Now) -> None:
-    """Restart with an intact disk, without the last snapshot, and without any."""
-    core, records = node.core, node.disk.records
-    node.needs_restart = False
-    if records is None:
+def try_out(node: Node, host: Host, now: Now) -> None:
+    """Restart with an intact disk, and with one whose snapshots are damaged."""
+    core, since_snapshot = node.core, node.disk.since_snapshot
+    if core.log.last_index - core.log.start > KEPT_MAX:
         return
-    if records.before is not None:
-        with supposing(f"{core.id} restarted now"):
-            if _restarted(node, records.before + records.since, now).lacks_state and not core.lacks_state:
-                raise ViolationError("SameState", "it would find no snapshot that its log continues")
-    for before in records.after_damage:
+    records = host.written
+    with supposing(f"{core.id} restarted now"):
+        trial = host.restarted(records)
+        _compare(node, trial, now)
+        if trial.lacks_state and not core.lacks_state:
+            raise ViolationError("SameState", "it would find no snapshot that its log continues")
+    if since_snapshot and node.disk.has_untried_snapshot:
+        node.disk.has_untried_snapshot = False
         with supposing(f"{core.id} restarted now with damaged snapshots"):
-            _restarted(node, before + records.since, now)
-    records.after_damage = []
+            _compare(node, host.restarted(records[-since_snapshot:]), now)
 
 
-def _restarted(node: Node, records: list[Any], now: Now) -> Raft:
+def _compare(node: Node, trial: Raft, now: Now) -> None:
     core = node.core
-    # A subclass may need other arguments, so it lends only its declarations.
-    trial = Raft(core.id, node.founders, core.config)
-    for name in ("machine_type", "first_version", "last_version"):
-        setattr(trial, name, getattr(core, name))
-    trial.handle(Start(tuple(records), None, core.configurations.book), now)
     _same_log(node, trial)
     _same_members(core, trial)
     snapshots.same_state(node.cluster, trial)
     if core.config.reads == "lease" and core.now_ns < node.bound_ns:
         _keeps_promise(trial, Now(node.bound_ns - 1, now.wall_ns))
-    return trial
 
 
 def _same_log(node: Node, trial: Raft) -> None:
