@@ -10,6 +10,7 @@ import re
 
 import msgspec
 
+from checkers.scope import is_about_responses
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.cause import byzantine, cause, flood, unlisted_faults
@@ -126,6 +127,13 @@ class Headline(msgspec.Struct, kw_only=True):
         ]
 
 
+def _of_responses(case: Case) -> str:
+    """Say what is known about clients, in a run that failed only by the nodes' own events."""
+    if any(one.verdict == "unknown" and is_about_responses(one.checker) for one in case.results):
+        return "The responses to clients could not all be checked."
+    return "No wrong response to a client was found."
+
+
 def headline(case: Case, found: Findings) -> Headline | None:
     """Summarize a failed run. Return None if it did not fail or has no anomalies."""
     if case.verdict != "invalid" or not found.incidents:
@@ -139,7 +147,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     assumption = worst.facts.assumption
     details = "" if details.rstrip(".").lower() in broken[0].lower() else prose.sentence(details, case.nodes)
     if case.is_run and all(a.trace_indexes and not a.op_indexes for r in blamed(case) for a in r.anomalies):
-        details = f"{details} No wrong response to a client was found.".strip()
+        details = f"{details} {_of_responses(case)}".strip()
     summary = Headline(
         promise=declared.guarantee(worst.result, worst.type),
         name=name,

@@ -8,7 +8,7 @@ from checkers import registry
 from checkers.columns import columnar
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
-from checkers.result import Anomaly
+from checkers.result import Anomaly, Result
 from harness.diagnosis.console import history_headline
 from harness.diagnosis.operations import Operation, steps_on
 from harness.storage import logs
@@ -193,6 +193,16 @@ def test_a_double_vote_is_told_with_the_crash_between_the_votes(tmp_path):
         f"#event={second}",
     ]
     assert mentions(told.title + told.details, "SingleVote", "No wrong response")
+
+
+def test_unchecked_responses_are_not_called_right(tmp_path):
+    run = Run()
+    vote = run.event(S, "n1", "vote", term=1, **{"for": "n0"})
+    violated = invalid("raft-invariants", Anomaly("SingleVote", trace_indexes=[vote]))
+    run.write(tmp_path, violated, Result("unknown", "linearizability", [], "no operation succeeded"))
+    details = summary(tmp_path).details
+    assert mentions(details, "could not", "checked")
+    assert "No wrong response" not in details
 
 
 def outage(run: Run, folder, **data):
