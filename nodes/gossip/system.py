@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from nodes.declarations import never_decreases
 from nodes.description import Membership, Roles, System, builder
 from nodes.gossip import config
 from nodes.gossip.bugs import BUGS
@@ -78,6 +79,7 @@ SYSTEM = System(
         }
     ),
     monotonic_replicas=True,
+    invariants=(never_decreases("incarnation", lambda core: core.membership.incarnation),),
     step_invariants=(Steps,),
     recovery_s=config.recovery_s,
     cache_bytes=lambda n: 1_000_000 + 1000 * n,

@@ -18,8 +18,8 @@ from nodes.invariants.declared import Step
 from nodes.invariants.tables import Tables
 from nodes.kernel import Effect, Now, Receive, Request, Start, Timer
 
-REHEARSAL_STEPS = 120
-"""the least steps between two rehearsals. The gaps grow with the run, so a long one pays little for them"""
+FIRST_REHEARSAL_STEP, REHEARSAL_STEPS = 160, 600
+"""A rehearsal costs as much as checking 200 steps. The gaps grow with the run, so a long one pays little for them."""
 PAST_MAX = 200
 """how many of a node's events a rehearsal chooses from"""
 UPDATES_MAX = 400
@@ -38,7 +38,7 @@ class Steps(WatchesSyncs):
         self._past: dict[str, deque[Receive | Request]] = defaultdict(partial(deque, maxlen=PAST_MAX))
         self._tables = Tables(LIMITS)
         self._steps = 0
-        self._rehearsal_step = REHEARSAL_STEPS
+        self._rehearsal_step = FIRST_REHEARSAL_STEP
 
     def __call__(self, node: str, core: Gossip, event: Any, effects: Sequence[Effect], now: Now) -> None:
         kind = type(event)

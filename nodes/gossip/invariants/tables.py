@@ -10,6 +10,7 @@ from typing import Any
 
 from nodes.design_choices import departs, unchecked
 from nodes.gossip import clocks, membership
+from nodes.gossip.detector import RELAY
 from nodes.gossip.invariants.observed import SLACK, Observed
 from nodes.gossip.log import TABLE_LIMITS as LOG_LIMITS
 
@@ -35,22 +36,23 @@ def check_size(owner: Any, name: str, most: int) -> None:
         )
 
 
-def check_tables(seen: Observed, *, relays: int, unarrived: int, early: int) -> None:
+def check_tables(seen: Observed, *, nacks: int, unarrived: int, early: int) -> None:
     """Check the sizes after a probe period.
 
-    ``relays`` counts recent probes for other nodes, ``unarrived`` the references to overwritten updates that the
-    node lacks, and ``early`` the updates that its log has without their group.
+    ``nacks`` counts those that the node has sent recently, ``unarrived`` the references to overwritten updates that
+    it lacks, and ``early`` the updates that its log has without their group.
     """
     core, replica, log = seen.core, seen.core.replica, seen.core.replica.log
     live, kept = len(seen.logged.live), log.size
     needed = [
-        (core.detector, "_relays", relays),
-        (core.detector, "_nacked", relays),
+        (core.detector, "_nacked", nacks),
         (replica, "_unsent", seen.written - seen.stored),
         (replica.data, "_cells", live),
         (getattr(replica.data, "_doomed", None), "_last", unarrived),
         (log, "_tombstones", kept - live),
     ]
+    if RELAY not in seen.timers:  # nothing else ends an unanswered probe
+        needed.append((core.detector, "_relays", 0))
     if log.complete:
         needed.append((replica, "_gone", unarrived))
     for owner, name, count in needed:
