@@ -410,7 +410,7 @@ class Data:
                 continue
             if self._cluster.stored.get(member, {}).get(origin, 0) < int(seq):
                 raise AssertionError(
-                    f"the node garbage-collected tombstone {trace.data['id']} before {member} had stored it"
+                    f"{self._core.id} dropped the tombstone {trace.data['id']} before {member} had stored it"
                 )
 
 
