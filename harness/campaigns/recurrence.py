@@ -33,7 +33,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
         """A status such as ``new: linearizability:nonlinearizable (raft, register)``."""
         words = {
             "again": f"recurred, known since {self.since}",
-            "gone": f"not reproduced since {self.since}",
+            "gone": "not reproduced",
             "new": "new",
             "untried": "could not be retried",
         }[self.state]

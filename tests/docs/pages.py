@@ -95,6 +95,7 @@ def _check_whole_output(page: str, number: int, output: str, varying: dict[str, 
     if shown == printed or not golden.is_updating():
         golden.assert_same(DOCS / page, shown, printed)
         return
+    output = output.replace(str(DOCS.parent), "PATH_TO_THE_CLONE")
     lines = "".join(f"{line.rstrip()}\n" for line in golden.without_progress(output).splitlines())
     block = f"```sh\n{step[1]}```" + (f"\n\n```output\n{lines}```" if lines else "")
     (DOCS / page).write_text(source[: step.start()] + block + source[step.end() :], encoding="utf-8")

@@ -83,7 +83,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     since = state.known[0].since
     for page in ("summary.md", "report.html"):
         text = ((Path("store") / "c" / "latest") / page).read_text()
-        assert f"not reproduced since {since}: {SIGN} (raft, register)" in text
+        assert f"not reproduced: {SIGN} (raft, register)" in text
     assert run(call, other)[2].known[0].since == since
     listed = call("known").out.splitlines()[1]
     assert listed.startswith(f"{NAME}  register  ")
