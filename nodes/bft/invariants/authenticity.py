@@ -23,6 +23,7 @@ from nodes.bft.messages import (
     Proposal,
     Requests,
     Statement,
+    Status,
     content_of,
     value_of,
 )
@@ -30,6 +31,8 @@ from nodes.bft.messages import (
 REMEMBERED = 1 << 12
 CONTENTS = 32
 """the numbers of statements or requests, and of values, whose verification is remembered"""
+
+_pack = msgspec.msgpack.Encoder().encode
 
 
 def _remember(known: dict[Any, Any], key: Any, value: Any, most: int) -> None:
@@ -39,7 +42,8 @@ def _remember(known: dict[Any, Any], key: Any, value: Any, most: int) -> None:
 
 
 def _fingerprint(message: Any) -> bytes:
-    return sha256(msgspec.msgpack.encode(message)).digest()
+    packed = _pack(message)
+    return packed if type(message) is Status else sha256(packed).digest()  # a status is small and frequent
 
 
 class Signatures:

@@ -20,6 +20,8 @@ from nodes.bft.messages import (
     value_of,
 )
 from nodes.bft.sessions import FORGOTTEN, NUMBERS, data_of
+from nodes.declarations import agreed
+from nodes.invariants.declared import Agreed, Step
 from nodes.kernel import Effect, Now, Persist, Reply, Start, Trace
 
 STATE_BYTES_MAX = 1 << 12
@@ -27,7 +29,9 @@ STATE_BYTES_MAX = 1 << 12
 RETRIED = (1, 2, 3, NUMBERS - 1, NUMBERS, NUMBERS + 1)
 """the distances from a client's latest request at which its session is checked"""
 REMEMBERED = 1 << 12
-"""the number of latest heights and requests whose outcome is kept"""
+"""the number of latest requests whose outcome is kept"""
+STATES = agreed("the state's checksum at height", lambda state: {state[0]: crc32(state[1])})
+SNAPSHOTS = agreed("the uncertified snapshot at height", lambda ledger: {ledger.height: ledger.uncertified()})
 
 
 class Execution:
@@ -48,13 +52,14 @@ class Execution:
         """the digest of the early snapshot that is due after that height"""
         self._valid: set[str] = set()
         """the values that were found valid for the next height"""
-        self._states: dict[int, tuple[int | None, str]] = {}
-        """height -> the checksum of the state, and the digest that awaits certification"""
+        self._compared = -1
+        """the last height whose state is known"""
+        self._states, self._snapshots = Agreed(STATES), Agreed(SNAPSHOTS)
         self._small = True
         self._answers: dict[tuple[str, int], Any] = {}
         """executed request -> its first answer, or None"""
 
-    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         core, loaded = member.core, type(event) is Start
         ledger = core.ledger
         before = height = ledger.height if loaded else self._heights[node]
@@ -78,7 +83,7 @@ class Execution:
         )
         if loaded or height != before:
             self._heights[node] = height
-            self._compare(ledger, loaded=loaded)
+            self._compare(ledger, Step(node, event, now.monotonic_ns), loaded=loaded)
 
     def _vote(self, core: Any, said: Statement) -> None:
         if said.kind != PROPOSAL and said.value is not None and said.value not in self._valid:
@@ -160,25 +165,19 @@ class Execution:
         )
         self._valid.add(str(said.value))
 
-    def _compare(self, ledger: Any, *, loaded: bool) -> None:
-        height, checksum = ledger.height, None
-        if self._small and (loaded or height not in self._states):
+    def _compare(self, ledger: Any, step: Step, *, loaded: bool) -> None:
+        height = ledger.height
+        is_new = self._compared < height == self._top
+        if self._small and (loaded or is_new):
             text = ledger.state()
-            checksum, self._small = crc32(text), len(text) <= STATE_BYTES_MAX
-        snapshot = ledger.uncertified()
-        if height == self._top and height not in self._states:
-            self._states[height], self._snapshot = (checksum, snapshot), snapshot
+            self._states((height, text), step)
+            self._small = len(text) <= STATE_BYTES_MAX
+        if is_new:
+            self._compared, self._snapshot = height, ledger.uncertified()
             self._early = ledger.present().digest if ledger.is_overgrown else ""
-            self._states.pop(height - REMEMBERED, None)
-        theirs, their_snapshot = self._states.get(height, (None, snapshot))
-        assert checksum == theirs or None in (checksum, theirs), (
-            f"the node's state at height {height} differed from the first one that an honest node had there"
-        )
         # A node that has loaded a snapshot knows that it will be certified.
         if not ledger.certified or ledger.certified[-1].proof.height <= height:
-            assert snapshot == their_snapshot, (
-                f"the node's snapshot at height {height} differed from the first one that an honest node had there"
-            )
+            self._snapshots(ledger, step)
 
     def _answer(self, reply: Reply) -> None:
         """Clients wait for f+1 equal answers, which would hide one wrong answer."""
