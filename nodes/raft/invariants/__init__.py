@@ -5,8 +5,8 @@ that is counted although nobody gave it. They compare what a core believes with 
 it got and the effects that it returned. Each looks only at what the step touched, and at the node's own clock.
 
 A requirement raises ``ViolationError``, and a choice of this design calls ``departs`` (nodes/design_choices.py).
-A rule about a choice stays only while a stored defect needs it (benchmarks/invariants.py). Section numbers refer to
-the thesis.
+A rule about a choice stays only while a stored defect needs it (benchmarks/detection/invariants.py). Section numbers
+refer to the thesis.
 
 | invariant | what must hold |
 |---|---|
