@@ -48,8 +48,6 @@ class VoteForWinner(Raft):
 
     It still votes at most once per term. The leader has won already, so the vote elects nobody and needs no
     comparison of logs. Its only effect is to refuse the term's other candidates, which cannot win.
-
-    The checker ``raft-invariants`` reports ``ElectionRestriction`` for this variant.
     """
 
     def _accept_leader(self, leader: str, term: int) -> None:

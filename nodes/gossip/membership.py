@@ -26,13 +26,15 @@ from nodes.gossip.suspicion import Suspicion, accusers_wanted, trace_data
 
 SUSPICION = "suspicion"
 """name of the timer for the suspicion that ends next"""
+STRANGERS = 32
+"""room for the addresses of nodes that have contacted a hybrid node before gossip has introduced them"""
 
 
 TABLE_LIMITS = {
     "_suspicions": lambda view: len(view.members.missing()),
     "_dead": lambda view: len(view.members.missing()),
     "_due": lambda view: len(view._due) if view._suspicions else 0,
-    "addresses": lambda view: 2 * len(view.members.names),
+    "addresses": lambda view: 2 * len(view.members.names) + STRANGERS,
 }
 
 
