@@ -15,7 +15,8 @@ from rich.text import Text
 from harness.campaigns.campaign import Planned
 from harness.campaigns.fault_table import Cell, FaultTable
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.tally import Tally
+from harness.campaigns.known_failures import FIRST
+from harness.campaigns.tally import Standing, Tally
 from harness.campaigns.time_left import TimeLeft
 from harness.diagnosis import prose
 from splitbrain_io.console import console, detail, is_verbose, say
@@ -24,6 +25,11 @@ from splitbrain_io.progress import PREFIX, status_line
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
+
+
+def _standing(entry: Entry) -> Standing:
+    """Count the retry of a known failure by its verdict, because the user hopes that it passes."""
+    return entry.verdict if entry.number <= FIRST else entry.standing
 
 
 def run_line(entry: Entry) -> str:
@@ -68,7 +74,7 @@ class CampaignProgress:
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
         self._total = total
         for entry in done:
-            self._done.add(entry.standing)
+            self._done.add(_standing(entry))
             self._left.skip(entry)
         self._show = self._line.enter_context(status_line(f"starting {name}"))
 
@@ -88,7 +94,7 @@ class CampaignProgress:
 
     def finished(self, entry: Entry, remaining: int) -> None:
         self.note("", entry.folder)
-        self._done.add(entry.standing)
+        self._done.add(_standing(entry))
         self._left.finished(entry)
         self._total = self._done.runs + remaining
         if is_verbose():

@@ -107,7 +107,8 @@ def caveats(
     """Yield a line for each thing that weakens a pass. A hunt mixes short and long faults on purpose."""
     total = overall(totals)
     if total.short_faults and not is_hunt:
-        yield f"warning: in {count(total.short_faults, 'run')}, the faults were too short to test service during them"
+        untested = count(total.short_faults, "run")
+        yield f"warning: in {untested}, every fault was too short to check availability during it"
     if late := [run.late_s for run in runs if run.late_s is not None]:
         yield f"warning: in {count(len(late), 'run')}, faults were injected up to {max(late):.0f} s late"
     yield from warnings(runs)

@@ -143,7 +143,7 @@ class Case:
     @property
     def evidence(self) -> str:
         counts = [f"{WORDS[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
-        return f"Of {count(self.total.rounds, 'repetition')}, it occurred with {listing(counts)}."
+        return f"Of {count(self.total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
 
 
 class Experiment(ABC):

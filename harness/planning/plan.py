@@ -260,7 +260,7 @@ def _check_system(subject: Subject) -> None:
     if missing:
         raise UsageError(
             f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "
-            f"support; supported requests: {', '.join(sorted(subject.sut.requests))}"
+            f"support; supported requests: {', '.join(sorted(subject.sut.requests))} (its `requests` can list more)"
         )
     if system is None:
         return
