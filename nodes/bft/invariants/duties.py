@@ -68,7 +68,8 @@ class Duties(WatchesHosts):
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
             self._signatures = self._signatures or Signatures(member, effects)
-            self._processes[node] = _Process(member.core, self._signatures, self.hosts[node], event.recovered)
+            host = self.hosts.get(node)  # a core that is embedded in another has none
+            self._processes[node] = _Process(member.core, self._signatures, host, event.recovered)
         self._processes[node].step(event if type(event) is list else (event,), effects, now)
         if type(event) is Timer and event.name == "status":
             self._tables.tick(member.core, Step(node, event, now.monotonic_ns), len(member.core.members))
@@ -77,7 +78,9 @@ class Duties(WatchesHosts):
 class _Process:
     """The checks of one process of a node."""
 
-    def __init__(self, core: Any, signatures: Signatures, host: Host, recovered: Sequence[Any]) -> None:
+    def __init__(
+        self, core: Any, signatures: Signatures, host: Host | None, recovered: Sequence[Any]
+    ) -> None:
         self._core, self._signatures = core, signatures
         self._seen = seen = Observed(core)
         self._history = History(seen)

@@ -22,7 +22,7 @@ from nodes.design_choices import departs
 class Progress:
     """The duties of one process in consensus."""
 
-    def __init__(self, seen: Observed, host: Host) -> None:
+    def __init__(self, seen: Observed, host: Host | None) -> None:
         self._seen, self._core, self._host = seen, seen.core, host
         self._arrived: list[Statement] = []
         """the statements that it must have taken in by the end of the step"""
@@ -63,6 +63,9 @@ class Progress:
             assert valid is None or valid.height != said.height or said.valid_round >= valid.round, (
                 f"the node signed a {name_of(said)} that ignored its valid value"
             )
+
+    def _lacks_timer(self, name: str) -> bool:
+        return self._host is not None and name not in self._host.timers
 
     def settle(self) -> None:
         """Check the state after a step."""
@@ -118,7 +121,7 @@ class Progress:
     def _check_step(self) -> None:
         core, seen = self._core, self._seen
         has_work = len(self._speakers) > seen.f or len(core.pool) > 0
-        if "status" not in self._host.timers or (has_work and core.resting):
+        if self._lacks_timer("status") or (has_work and core.resting):
             departs("the node had no timer for its next tick, or rested although it had work")
         if core.step == PROPOSE:
             self._check_propose_step(has_work=has_work)
@@ -147,5 +150,5 @@ class Progress:
     def _check_timer(self, name: str) -> None:
         """A timer of an earlier round hides a missing one only until it fires."""
         core = self._core
-        if name not in self._host.timers:
+        if self._lacks_timer(name):
             departs(f"the node waited in round {core.round} of height {core.height} without a {name} timer")

@@ -57,6 +57,8 @@ class Recovery(WatchesHosts):
         """node -> the beginning of its first log, to which it falls back"""
 
     def __call__(self, node: str, member: Any, _event: object, effects: Sequence[Effect], now: Now) -> None:
+        if node not in self.hosts:  # a core that is embedded in another has no log of its own
+            return
         for effect in effects:
             if type(effect) is Persist and effect.records:
                 self._write(node, member, effect, now)

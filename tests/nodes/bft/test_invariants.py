@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.run import Recording
+from harness.running.run import Recording, execute
 from nodes.bft import rules
 from nodes.bft.allowance import Allowance
 from nodes.bft.core import RECEIVERS
@@ -208,6 +208,12 @@ def test_honest_nodes_are_still_checked_after_another_became_byzantine(monkeypat
     Recording(make_plan(spec), None).make(None)
     assert len(set(checked)) == 4
     assert len(set(checked[-40:])) == 3
+
+
+def test_the_invariants_work_without_hosts_as_inside_another_invariant(monkeypatch, tmp_path):
+    monkeypatch.setattr("harness.sim.invariants.WatchesHosts", type("Nothing", (), {}))
+    spec = RunSpec(system="bft", nodes=4, seed=1, time_limit=1, rate=20)
+    assert execute(make_plan(spec), tmp_path, report=False).verdict == "valid"
 
 
 def test_a_vote_for_a_snapshot_in_the_step_that_takes_it_is_accepted():
