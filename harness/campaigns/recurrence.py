@@ -38,6 +38,8 @@ class Recurrence(msgspec.Struct, kw_only=True):
             "untried": "could not be retried",
         }[self.state]
         aside = (
-            "" if self.counts else "; not counted, because this campaign does not include that configuration"
+            ""
+            if self.counts
+            else "; not counted, because this campaign does not require that configuration to pass"
         )
         return f"{words}: {self.description or self.sign} ({self.system}, {self.workload}){aside}"
