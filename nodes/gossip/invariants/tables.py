@@ -10,10 +10,11 @@ from typing import Any
 
 from nodes.design_choices import departs, unchecked
 from nodes.gossip import clocks, membership
-from nodes.gossip.detector import RELAY
 from nodes.gossip.invariants.observed import SLACK, Observed
 from nodes.gossip.log import TABLE_LIMITS as LOG_LIMITS
 
+RELAY = "relay"
+"""the timer's name. It is not imported, because a harmless change may move the core's constant"""
 SPARE = 2
 """how many useless entries any table may have"""
 LIMITS: dict[str, Any] = {
