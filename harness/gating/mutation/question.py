@@ -74,7 +74,7 @@ class Mutations:
     def add_to(self, answer: Answer, *, is_reached: bool = False) -> None:
         """Complete an answer that lists the statements that never ran.
 
-        If the change ``is_reached`` by many runs, only deleted code and a case that never arose need a reviewer.
+        If the change ``is_reached`` by many runs, only what is ``_is_untested`` needs a reviewer.
         """
         if not self.outcomes:
             why = (
@@ -122,7 +122,10 @@ class Mutations:
         return sorted(findings, key=lambda one: not one.warns)[:ANNOTATIONS_MAX]
 
     def _is_untested(self, target: Target) -> bool:
-        return target.is_deleted or self.outcomes[target].state <= State.UNTRIGGERED
+        """Return whether code was deleted, a case never arose, or no invariant could have noticed a difference."""
+        state = self.outcomes[target].state
+        is_unwatched = state == State.DIFFERED and bool(self._advice)
+        return target.is_deleted or state <= State.UNTRIGGERED or is_unwatched
 
     def _concern(self, target: Target) -> tuple[int, str] | None:
         """Return the rank of a mutant's warning and its reason; None if it needs none."""
