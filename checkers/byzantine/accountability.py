@@ -58,7 +58,7 @@ class Accountability(HonestChecker):
         AnomalyType(
             "unproved", "an honest node accepted a proposal on the basis of votes that were never cast"
         ),
-        AnomalyType("framed", "an honest node accused a node without proof"),
+        AnomalyType("framed", "an honest node reported a node as Byzantine without proof"),
         AnomalyType("forged", "a node accepted a forged message"),
     )
 

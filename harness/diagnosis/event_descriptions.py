@@ -146,7 +146,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         if "height" in d
         else f"decided {with_plain_ids(named(str(d['value'])))} at index {d['index']}"
     ),
-    "conflict": lambda d: f"accused {d['by']} of signing conflicting messages",
+    "conflict": lambda d: f"reported that {d['by']} had signed conflicting messages",
     "update": lambda d: (
         f"accepted {'add' if d['f'] == 'count' else d['f']} {prose.compact(d['value'])} as {_update(d['id'])}"
     ),

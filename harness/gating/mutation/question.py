@@ -74,7 +74,7 @@ class Mutations:
     def add_to(self, answer: Answer, *, is_reached: bool = False) -> None:
         """Complete an answer that lists the statements that never ran.
 
-        If the change ``is_reached`` by many runs, only what is ``_is_untested`` needs a reviewer.
+        If the change ``is_reached`` by many runs, only the mutants that show an untested case need a reviewer.
         """
         if not self.outcomes:
             why = (
