@@ -40,6 +40,9 @@ KEYS = 0
 class TimedMembership(Membership):
     """A membership view that remembers since when each node is alive, suspect or gone."""
 
+    strangers_max: ClassVar[int] = 32
+    """see ``Edge.note_address``"""
+
     def __init__(
         self, members: Members, config: GossipConfig, out: Outbox, given_up: Callable[[], None]
     ) -> None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
+from typing import ClassVar
 
 from msgspec.structs import replace
 
@@ -26,15 +27,13 @@ from nodes.gossip.suspicion import Suspicion, accusers_wanted, trace_data
 
 SUSPICION = "suspicion"
 """name of the timer for the suspicion that ends next"""
-STRANGERS = 32
-"""room for the addresses of nodes that have contacted a hybrid node before gossip has introduced them"""
 
 
 TABLE_LIMITS = {
     "_suspicions": lambda view: len(view.members.missing()),
     "_dead": lambda view: len(view.members.missing()),
     "_due": lambda view: len(view._due) if view._suspicions else 0,
-    "addresses": lambda view: 2 * len(view.members.names) + STRANGERS,
+    "addresses": lambda view: 2 * len(view.members.names) + view.strangers_max,
 }
 
 
@@ -43,6 +42,9 @@ class Membership:
 
     The callback ``given_up`` runs after this member refutes a claim that it is dead or has left.
     """
+
+    strangers_max: ClassVar[int] = 0
+    """for the invariants: how many addresses may come from nodes that gossip has not introduced"""
 
     __slots__ = (
         "_config",

@@ -103,6 +103,17 @@ def test_one_leaked_entry_exceeds_a_limit(monkeypatch):
         play()
 
 
+def test_plain_gossip_has_no_room_for_the_addresses_of_strangers(monkeypatch):
+    def keeping_addresses(core, event, now, handle=Gossip.handle):
+        core.membership.addresses.update({f"former{number}": "somewhere" for number in range(9)})
+        return handle(core, event, now)
+
+    assert checked("gossip", workload="g-set", time_limit=10).verdict == "valid"
+    monkeypatch.setattr(Gossip, "handle", keeping_addresses)
+    [anomaly] = checked("gossip", workload="g-set", time_limit=10).anomalies
+    assert "membership.addresses" in anomaly.explanation
+
+
 def failed_probes_always_cost_health(detector, probe, now_ns, judge=Detector._judge):
     probe.nacks = min(probe.nacks, probe.helpers - 1)
     judge(detector, probe, now_ns)
