@@ -19,13 +19,17 @@ ADVICE = {
 FUNCTIONS_MAX = 2
 
 
+def has_invariants(system: System) -> bool:
+    return bool(system.invariants or system.step_invariants)
+
+
 def advice(system: System, outcomes: Mapping[Target, Outcome]) -> str:
     """Return two sentences, or "" if the protocol has invariants or no mutant that ran has survived."""
     functions: dict[str, dict[str, None]] = {}
     for target, outcome in outcomes.items():
         if outcome.state in (State.NO_DIFFERENCE, State.DIFFERED):
             functions.setdefault(_suggested(target.mutant), {})[target.mutant.function] = None
-    if system.invariants or system.step_invariants or not functions:
+    if has_invariants(system) or not functions:
         return ""
     parts = [f"{one} ({', '.join([*functions[one]][:FUNCTIONS_MAX])})" for one in ADVICE if one in functions]
     return f"The protocol declares no invariants (docs/invariants.md). These may help: {'; '.join(parts)}."

@@ -8,7 +8,7 @@ from pathlib import Path
 from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.correctness import ChangeHunter
 from harness.gating.decision import ANNOTATIONS_MAX
-from harness.gating.mutation.advice import advice
+from harness.gating.mutation.advice import advice, has_invariants
 from harness.gating.mutation.operators import quoted
 from harness.gating.mutation.outcomes import Outcome, State, tally
 from harness.gating.mutation.scheduling import MutantHunts
@@ -37,6 +37,8 @@ class Mutations:
         self.outcomes: dict[Target, Outcome] = {}
         self.change_differs = False
         """false while the change has been compared with the base, and has always acted the same"""
+        self.with_invariants: set[Target] = set()
+        """the mutants that were hunted in a protocol that has invariants"""
         self._has_mutants = False
         self._advice = ""
 
@@ -68,6 +70,8 @@ class Mutations:
         hunts = MutantHunts(space, hunter.short, failures, sightings, inquiry.seed, CPU_S, inquiry.until)
         for target, outcome in hunts.run(targets, inquiry.jobs).items():
             self.outcomes[target] = max(outcome, self.outcomes.get(target, outcome))
+        if has_invariants(space.system):
+            self.with_invariants.update(targets)
         self._advice = self._advice or advice(space.system, {one: self.outcomes[one] for one in targets})
         return hunts.unmutated_failures
 
@@ -124,7 +128,7 @@ class Mutations:
     def _is_untested(self, target: Target) -> bool:
         """Return whether code was deleted, a case never arose, or no invariant could have noticed a difference."""
         state = self.outcomes[target].state
-        is_unwatched = state == State.DIFFERED and bool(self._advice)
+        is_unwatched = state == State.DIFFERED and target not in self.with_invariants
         return target.is_deleted or state <= State.UNTRIGGERED or is_unwatched
 
     def _concern(self, target: Target) -> tuple[int, str] | None:

@@ -228,7 +228,7 @@ def test_a_mutant_without_time_is_not_tried(tmp_path, left_s):
     assert outcome.state == State.NOT_TRIED
 
 
-def answered(tmp_path, outcome, *, change_differs=True, is_reached=False, advice=""):
+def answered(tmp_path, outcome, *, change_differs=True, is_reached=False, has_invariants=True):
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutations, answer = question.Mutations(), Answer(summary="")
@@ -236,7 +236,7 @@ def answered(tmp_path, outcome, *, change_differs=True, is_reached=False, advice
         Target(one, Place(str(file), one.line, one.line)): outcome for one in mutants_of(file)
     }
     mutations.change_differs = change_differs
-    mutations._advice = advice
+    mutations.with_invariants.update(mutations.outcomes if has_invariants else ())
     mutations.add_to(answer, is_reached=is_reached)
     return answer
 
@@ -268,7 +268,7 @@ def test_a_survivor_that_differed_is_a_note_if_many_runs_reached_the_change(
 
 
 def test_a_survivor_that_differed_warns_if_the_protocol_has_no_invariants(tmp_path):
-    answer = answered(tmp_path, Outcome(State.DIFFERED, ""), is_reached=True, advice="Declare some.")
+    answer = answered(tmp_path, Outcome(State.DIFFERED, ""), is_reached=True, has_invariants=False)
     assert {one.level for one in answer.findings} == {"warning"}
 
 
