@@ -59,6 +59,8 @@ HELP = {
     "options": "Set a workload, system or checker option for all runs; repeatable.",
 }
 """field -> the help of its flag, where it differs from that in ``splitbrain test``"""
+MINUTES = 10.0
+"""the default of ``--minutes``"""
 OUTCOMES = {
     OK: "no failures found",
     INVALID: "failures found",
@@ -124,6 +126,10 @@ def _command(request: HuntRequest, fields: Fields) -> str:
         del stated["system"]
     counts = {"--runs": request.bounds.runs, "--short-runs": request.bounds.short_runs}
     own = [Argument(flag, str(number)) for flag, number in counts.items() if number is not None]
+    if request.bounds.seconds != 60 * MINUTES:
+        own.append(Argument("--minutes", f"{request.bounds.seconds / 60:g}"))
+    if request.bounds.first:
+        own.append(Argument("--first"))
     return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
@@ -163,7 +169,7 @@ def hunt(
             help="Total time in minutes, including preparation and shrinking.",
             metavar="N",
         ),
-    ] = 10.0,
+    ] = MINUTES,
     runs: Annotated[
         int | None,
         typer.Option(min=0, help="Maximum number of long runs (see also --short-runs).", metavar="N"),

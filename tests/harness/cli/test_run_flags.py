@@ -37,6 +37,11 @@ def test_each_command_has_the_flags_that_are_declared_for_it(call):
     assert "--heal" not in of_hunt
 
 
+def test_the_command_of_a_hunt_repeats_its_limits(call):
+    done = call(*HUNT, "--runs", "0", "--short-runs", "1", "--first", "--minutes", "0.5")
+    assert set(again(done.out)) >= {"--runs=0", "--short-runs=1", "--first", "--minutes=0.5"}
+
+
 @pytest.mark.nightly
 def test_a_hunt_gives_the_stated_fields_to_its_runs_and_to_its_command(call):
     Path("mine.py").write_text(
