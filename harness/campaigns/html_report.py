@@ -17,7 +17,7 @@ from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.expected_bugs import Hunt
 from harness.campaigns.fault_table import default_table, fault_table
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
-from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures
+from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures, warnings
 from harness.campaigns.runner import State
 from harness.campaigns.tally import LABELS, Tally
 from harness.campaigns.workload_totals import caveat_lines
@@ -105,7 +105,7 @@ def campaign_report(folder: Path) -> Path:
         minimized=_minimized(runs, folder),
         short=short,
         workloads=workloads,
-        caveats=list(caveat_lines(workloads, is_hunt=tried is not None)),
+        caveats=[*caveat_lines(workloads, is_hunt=tried is not None), *warnings(long)],
         code=tried.code if tried else None,
         failures=_failures(runs, folder, short.failures if short is not None else {}),
         known=[(one.line, _link(folder, one.folder)) for one in state.known],

@@ -244,17 +244,29 @@ def by_workload(entries: Iterable[Entry]) -> dict[str, WorkloadTotals]:
 
 
 def warnings(entries: Iterable[Entry]) -> list[str]:
-    """Summarize the warnings from valid runs, with one line for each reason, and what held in no run."""
+    """Summarize the warnings from valid runs, with one line for each reason; late faults; and what held in no run."""
     kinds: dict[str, list[Entry]] = {}
     held: dict[str, bool] = {}
+    late: list[float] = []
     for entry in entries:
         held |= {message: holds or held.get(message, False) for message, holds in entry.held.items()}
         if entry.verdict == "valid" and entry.why:
             kinds.setdefault(entry.reason, []).append(entry)
-    return [
-        f"warning in {count(len(runs), 'valid run')} (first seen in {runs[0].folder}): {runs[0].why}"
-        for runs in kinds.values()
-    ] + [f"warning: in all runs together, {missed}" for missed in [never_held(held)] if missed]
+        if entry.late_s is not None:
+            late.append(entry.late_s)
+    lines = []
+    if late:
+        lines.append(
+            f"warning: in {count(len(late), 'run')}, faults were injected up to {max(late):.0f} s late"
+        )
+    for runs in kinds.values():
+        first = runs[0]
+        lines.append(
+            f"warning in {count(len(runs), 'valid run')} (first seen in {first.folder}): {first.why}"
+        )
+    if missed := never_held(held):
+        lines.append(f"warning: in all runs together, {missed}")
+    return lines
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:

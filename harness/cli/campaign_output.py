@@ -109,8 +109,6 @@ def caveats(
     if total.short_faults and not is_hunt:
         untested = count(total.short_faults, "run")
         yield f"warning: in {untested}, every fault was too short to check availability during it"
-    if late := [run.late_s for run in runs if run.late_s is not None]:
-        yield f"warning: in {count(len(late), 'run')}, faults were injected up to {max(late):.0f} s late"
     yield from warnings(runs)
     if unchecked := [labels.label(name) for name in total.never_checked if scope.is_about_responses(name)]:
         yield f"not checked in any run: {', '.join(unchecked)}"

@@ -117,6 +117,14 @@ def test_short_faults_are_reported_and_latest_leads_to_a_run(call):
     assert "1 kill" in call("test", "-v", "--schedule", "latest", "--time-limit", "1", "--rate", "20").out
 
 
+def test_the_page_warns_of_late_faults_as_the_console_does(call, monkeypatch):
+    monkeypatch.setattr("harness.running.run.LATE_S", -1.0)
+    Path("c.yaml").write_text(SHORT)
+    out = call("run", "c.yaml", "--jobs", "1").out
+    for text in (out, *(Path("store/latest", name).read_text() for name in ("report.html", "summary.md"))):
+        assert mentions(text, "in 2 runs, faults were injected", "late")
+
+
 def test_any_campaign_has_a_table_of_systems_by_faults():
     paused = {"nemesis": ["pause"], "bite": {"pause": Bite(ineffective=1)}}
     planted = {"bug": "b", "expect": "invalid", "cell": 2}
