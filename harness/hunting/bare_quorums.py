@@ -37,6 +37,8 @@ RELAY_MS = 12_000
 """the planned length of a relay, to which its waits for writes add"""
 LATENCY_DIVISOR = 50
 """On a slow network, a message takes this part of the recovery time, so that faults land within a node's catch-up."""
+CROWD = "10n"
+"""Each client leaves one request with a leader that is cut off. A crowd leaves more than the next leader gets."""
 
 
 @dataclass(frozen=True)
@@ -145,6 +147,8 @@ def handover_run(draft: Draft, draws: Stream) -> RunSpec:
     if has_latency and draws.below(2):
         latency = {"mean_us": 1000 * recovery_ms(spec) // LATENCY_DIVISOR}
         spec = replace(spec, options={"latency": latency, **spec.options})
+    if not spec.drivers and draws.below(2):
+        spec = space.unless_stated(spec, concurrency=CROWD)
     faults = relay(names, outlasting_ms(recovery_ms(spec)), crashes if number % 2 == 0 else (), draws)
     # The cluster is in an election for most of the time. Its waits for writes show that it serves.
     checker = {"min_ok_fraction": 0, **spec.options.get("checker", {})}

@@ -52,6 +52,13 @@ def test_successive_runs_use_each_available_crash(barred):
     assert {fault.target for fault in faults if fault.family != "partition"} == {("n0",), ("n1",), ("n2",)}
 
 
+@pytest.mark.parametrize(("stated", "clients"), [((), {6, 30}), (("concurrency",), {6})])
+def test_some_relays_have_a_crowd_of_clients_unless_their_number_is_stated(stated, clients):
+    draft = Draft(replace(SPACE, stated=frozenset(stated)), Streams(1), None)
+    runs = [bare_quorums.handover_run(draft, Streams(seed).stream("test")) for seed in range(12)]
+    assert {spec.clients() for spec in runs} == clients
+
+
 @pytest.mark.parametrize(
     "fields",
     [
