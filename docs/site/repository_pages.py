@@ -19,6 +19,7 @@ from sphinx.errors import ExtensionError
 HEADING = "## Documentation"
 ROW = re.compile(r"^\| *([^|]+?) *\|(.+)$", re.MULTILINE)
 LINK = re.compile(r"\[([^]]+)\]\(([^)#:]+)\.md\)")
+PAGE_IN_DOCSTRING = re.compile(r"(?<![\w/`])(docs/[\w-]+)\.md\b")
 ONLY_ON_THE_SITE = ["docs/site/reports", "docs/site/api", "Index <genindex>"]
 
 
@@ -78,6 +79,16 @@ def elide_defaults(*event: Any) -> tuple[str, str | None] | None:
     return (re.sub(r"<(?:[^<>]|<\w+>)+>", "...", signature), returns) if signature else None
 
 
+def adapt_docstring(*event: Any) -> None:
+    """Link the pages that a docstring names, and drop the text that Python gives the fields of a named tuple."""
+    *_, lines = event
+    lines[:] = [
+        PAGE_IN_DOCSTRING.sub(r":doc:`/\1`", line)
+        for line in lines
+        if not line.startswith("Alias for field number")
+    ]
+
+
 def write_front_page(app: Sphinx, error: Exception | None) -> None:
     if error is None:
         shutil.copyfile(app.outdir / f"{app.config.root_doc}.html", app.outdir / "index.html")
@@ -89,5 +100,6 @@ def setup(app: Sphinx) -> dict[str, bool]:
     app.connect("doctree-read", resolve_directories)
     app.connect("doctree-read", unlink_builtins)
     app.connect("autodoc-process-signature", elide_defaults)
+    app.connect("autodoc-process-docstring", adapt_docstring)
     app.connect("build-finished", write_front_page)
     return {"parallel_read_safe": True}
