@@ -6,6 +6,11 @@ for (const cell of document.querySelectorAll("table.docutils > thead + tbody td"
   cell.dataset.heading = cell.closest("table").rows[0].cells[cell.cellIndex].textContent.trim();
 }
 
+// A browser may break a line after any hyphen, even between the two that begin a flag.
+for (const word of document.querySelectorAll("code.literal > .pre")) {
+  if (word.textContent.startsWith("-")) word.classList.add("flag");
+}
+
 // Sphinx finds only pages that have every word, but a pasted message also has the reader's own names and paths.
 // For such a long query, the page on troubleshooting needs only half of the words.
 const MESSAGE_WORDS_MIN = 4;
