@@ -219,4 +219,4 @@ def sentence(text: str, names: Container[str] = ()) -> str:
     """End ``text`` in punctuation and capitalize it, unless it begins with one of ``names`` or an identifier (n2)."""
     first = text.split(" ", 1)[0]
     begun = text[0].upper() + text[1:] if first.isalpha() and first not in names else text
-    return begun if begun.endswith((".", "!", "?", ":", ";")) else f"{begun}."
+    return begun if begun.endswith((".", "!", "?", ":", ";", "\u2026")) else f"{begun}."

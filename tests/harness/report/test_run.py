@@ -484,6 +484,10 @@ def test_seconds_are_cut_so_that_order_is_kept(ns, text):
     assert prose.seconds(ns) == text
 
 
+def test_a_sentence_gets_no_full_stop_after_an_ellipsis():
+    assert [prose.sentence(text)[-1] for text in ("it failed", "it failed \u2026")] == [".", "\u2026"]
+
+
 def test_values_read_as_people_write_them():
     assert prose.value("cas", [1, 2]) == "1 → 2"
     assert (
