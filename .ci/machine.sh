@@ -49,19 +49,24 @@ engine() {
     || { tail -30 "$scratch/image.log"; exit 1; }
 }
 
+# newer PACKAGE RELEASE PROGRAM: puts a program from a later release of Debian on the PATH, without installing it
+newer() {
+  local home=$scratch/$1 mirror
+  mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m1 '/debian/$')
+  mkdir -p "$home/lists/partial" "$home/bin"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $2 main" >"$home/sources.list"
+  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$home/sources.list" -o Dir::Etc::SourceParts=/dev/null
+    -o "Dir::State::Lists=$home/lists" -o "Dir::Cache=$home" -o Acquire::Languages=none -o APT::Sandbox::User=root)
+  (cd "$home" && "${apt[@]}" update && "${apt[@]}" download "$1/$2" && dpkg -x ./*.deb .) \
+    >"$home.log" 2>&1 || { tail -30 "$home.log"; exit 1; }
+  ln -sf "$home$3" "$home/bin/"
+  PATH=$home/bin:$PATH
+}
+
 # Docker Compose 2 or later, as docker-compose on the PATH. Debian 12 has only version 1, so it comes from Debian 13.
 compose() {
   [[ "$(docker-compose version --short 2>/dev/null || echo 1.)" == 1.* ]] || return 0
-  local home=$scratch/compose mirror
-  mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m1 '/debian/$')
-  mkdir -p "$home/lists/partial" "$home/bin"
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$home/sources.list"
-  local apt=(apt-get -qq -o "Dir::Etc::SourceList=$home/sources.list" -o Dir::Etc::SourceParts=/dev/null
-    -o "Dir::State::Lists=$home/lists" -o "Dir::Cache=$home" -o Acquire::Languages=none -o APT::Sandbox::User=root)
-  (cd "$home" && "${apt[@]}" update && "${apt[@]}" download docker-compose/trixie && dpkg -x ./*.deb .) \
-    >"$scratch/compose.log" 2>&1 || { tail -30 "$scratch/compose.log"; exit 1; }
-  ln -s "$home/usr/libexec/docker/cli-plugins/docker-compose" "$home/bin/"
-  PATH=$home/bin:$PATH
+  newer docker-compose trixie /usr/libexec/docker/cli-plugins/docker-compose
 }
 
 # Pythons at hand that numpy has wheels for: version -> path; the oldest runs the tests
