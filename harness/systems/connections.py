@@ -31,6 +31,8 @@ class _Reader(asyncio.StreamReader):
         self._next: Handover[bytes] | None = None
         self._is_untouched = True
         """whether everything that has arrived has gone through ``_next``"""
+        self.has_ended = False
+        """unlike ``at_eof()``, also true if data are left unread, such as a server's keep-alive message"""
 
     def next_data(self) -> Awaitable[bytes]:
         """Return the next data, which are empty if the connection has ended."""
@@ -55,6 +57,7 @@ class _Reader(asyncio.StreamReader):
         self._end()
 
     def _end(self) -> None:
+        self.has_ended = True
         self._is_untouched = False
         if self._next is not None:
             self._next.give(b"")
@@ -113,7 +116,7 @@ class Connections:
     def _reusable(self) -> tuple[_Reader, asyncio.StreamWriter] | None:
         while self._idle:
             reader, writer = self._idle.pop()
-            if not reader.at_eof() and not writer.is_closing():
+            if not reader.has_ended and not writer.is_closing():
                 return reader, writer
             writer.close()
         return None

@@ -43,6 +43,10 @@ OLDEST = (2, 11)
 BATCH = 1000
 """messages in one answer to a read"""
 NOT_FOUND, NO_RESPONDERS, END_OF_BATCH = 404, 503, 204
+STATUS = re.compile(rb"NATS/1\.0 (\d+)")
+SEQUENCE = re.compile(rb"\nNats-Sequence: (\d+)")
+LAST_SEQUENCE = re.compile(rb"\nNats-Last-Sequence: (\d+)")
+PENDING = re.compile(rb"\nNats-Num-Pending: (\d+)")
 
 CONF = """\
 server_name: {name}
@@ -65,7 +69,14 @@ class Message(msgspec.Struct, frozen=True):
 
     payload: bytes
     status: int
-    headers: Mapping[str, str]
+    headers: bytes
+
+    def number(self, header: re.Pattern[bytes]) -> int:
+        """Return a header's value. A read has a message for each element, so the other headers are not parsed."""
+        found = header.search(self.headers)
+        if found is None:
+            raise UnknownError("read: a message lacks its position in the stream")
+        return int(found[1])
 
 
 class NatsClient:
@@ -78,7 +89,7 @@ class NatsClient:
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         if body["type"] == "add":
-            await self._publish(msgspec.json.encode(body["element"]))
+            await self._store(STREAM, body["element"])
             return {}
         if body["type"] == "read" and "key" not in body:
             return {"value": sorted([msgspec.json.decode(data) async for data in self._messages()])}
@@ -87,11 +98,7 @@ class NatsClient:
     async def make(self) -> None:
         """Create the JetStream stream. The request is idempotent."""
         wanted = {"name": STREAM, "subjects": [STREAM], "num_replicas": self._replicas, "allow_direct": True}
-        async for answer in self._request_replies(
-            f"$JS.API.STREAM.CREATE.{STREAM}", msgspec.json.encode(wanted)
-        ):
-            _raise_on_error(answer)
-            return
+        await self._store(f"$JS.API.STREAM.CREATE.{STREAM}", wanted)
 
     async def groups(self) -> Mapping[str, Mapping[str, Any]]:
         """Return the status of the Raft groups that this server belongs to, by group name."""
@@ -108,53 +115,46 @@ class NatsClient:
         self._connections.close()
         self._monitor.close()
 
-    async def _publish(self, data: bytes) -> None:
-        async for answer in self._request_replies(STREAM, data):
-            _raise_on_error(answer)
-            return
+    async def _store(self, subject: str, value: Any) -> None:
+        """Publish a value, and wait until JetStream has acknowledged it."""
+        (answer,) = await self._answers(subject, value)
+        _raise_on_error(answer)
 
     async def _messages(self) -> AsyncIterator[bytes]:
         """Yield the payloads of all messages that this member has."""
         first, more = 1, True
         while more:
-            wanted = msgspec.json.encode({"seq": first, "batch": BATCH, "next_by_subj": STREAM})
+            wanted = {"seq": first, "batch": BATCH, "next_by_subj": STREAM}
             last = 0
-            async for answer in self._request_replies(f"$JS.API.DIRECT.GET.{STREAM}", wanted):
+            for answer in await self._answers(f"$JS.API.DIRECT.GET.{STREAM}", wanted, is_batch=True):
                 if answer.status == NOT_FOUND:
                     return
                 if answer.status not in (0, END_OF_BATCH):
                     raise UnknownError(f"read: status {answer.status}")
                 # Each message carries its predecessor's sequence number, so a mismatch means that one was lost.
-                if int(answer.headers["nats-last-sequence"]) != last:
+                if answer.number(LAST_SEQUENCE) != last:
                     raise UnknownError("messages were lost on their way to the client")
                 if answer.status == END_OF_BATCH:
-                    more = int(answer.headers["nats-num-pending"]) > 0
+                    more = answer.number(PENDING) > 0
                     break
-                last = int(answer.headers["nats-sequence"])
+                last = answer.number(SEQUENCE)
                 yield answer.payload
             first = last + 1
 
-    async def _request_replies(self, subject: str, data: bytes) -> AsyncIterator[Message]:
-        """Send a request and yield its answers. The caller stops after the last one that it needs."""
-        async with self._connections.one() as (reader, writer):
+    async def _answers(self, subject: str, value: Any, *, is_batch: bool = False) -> list[Message]:
+        """Send a request, and return its one answer, or its batch. A batch ends with a message that has a status."""
+        data = msgspec.json.encode(value)
+        async with self._connections.one() as streams:
+            writer = streams[1]
             port = writer.get_extra_info("sockname")[1]
             inbox = f"{self._inbox}.{port}.{next(self._numbers)}"
             writer.write(f"PUB {subject} {inbox} {len(data)}\r\n".encode() + data + b"\r\n")
-            while True:
-                words = (await reader.readuntil(b"\r\n")).decode().split()
-                if words[0] == "PING":
-                    writer.write(b"PONG\r\n")
-                elif words[0] == "-ERR":
-                    raise UnknownError(" ".join(words))
-                elif words[0] in ("MSG", "HMSG"):
-                    header_bytes = int(words[-2]) if words[0] == "HMSG" else 0
-                    content = (await reader.readexactly(int(words[-1]) + 2))[:-2]
-                    if words[1] != inbox:
-                        continue  # a late reply to an earlier request
-                    answer = _message(content, header_bytes)
-                    if answer.status == NO_RESPONDERS:
-                        raise RefusedError(UNSERVED, "no server is responding for the stream")
-                    yield answer
+            answers = [await _next_message(streams, inbox)]
+            while is_batch and not answers[-1].status:
+                answers.append(await _next_message(streams, inbox))
+        if answers[-1].status == NO_RESPONDERS:
+            raise RefusedError(UNSERVED, "no server is responding for the stream")
+        return answers
 
     async def _greet(self, streams: Streams) -> None:
         reader, writer = streams
@@ -168,12 +168,27 @@ class NatsClient:
             pass
 
 
+async def _next_message(streams: Streams, inbox: str) -> Message:
+    """Return the next message for an inbox. Late replies to earlier requests are dropped."""
+    reader, writer = streams
+    while True:
+        words = (await reader.readuntil(b"\r\n")).decode().split()
+        if words[0] == "PING":
+            writer.write(b"PONG\r\n")
+        elif words[0] == "-ERR":
+            raise UnknownError(" ".join(words))
+        elif words[0] in ("MSG", "HMSG"):
+            header_bytes = int(words[-2]) if words[0] == "HMSG" else 0
+            content = (await reader.readexactly(int(words[-1]) + 2))[:-2]
+            if words[1] == inbox:
+                return _message(content, header_bytes)
+
+
 def _message(content: bytes, header_bytes: int) -> Message:
     """Parse a message. The headers are lines like HTTP's: ``NATS/1.0 204 EOB``, then ``name: value``."""
-    first, *lines = content[:header_bytes].decode().strip().split("\r\n")
-    words = first.split()
-    headers = dict(line.lower().split(": ", 1) for line in lines if ": " in line)
-    return Message(content[header_bytes:], int(words[1]) if len(words) > 1 else 0, headers)
+    headers = content[:header_bytes]
+    status = STATUS.match(headers)
+    return Message(content[header_bytes:], int(status[1]) if status else 0, headers)
 
 
 def _raise_on_error(answer: Message) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable, Iterable
-from contextlib import nullcontext
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ import pytest
 
 from harness.systems.nats import ADAPTER, PORT, NatsClient
 from harness.systems.port import Place, RefusedError, UnknownError
+from tests.harness.live.clusters import until
 from tests.harness.live.third_party.runs import bit, result, run
 
 Answers = Callable[[str, bytes], Iterable[tuple[str, bytes]]]
@@ -27,10 +28,13 @@ def end(last: int, pending: int) -> tuple[str, bytes]:
     return f"NATS/1.0 204 EOB\r\nNats-Num-Pending: {pending}\r\nNats-Last-Sequence: {last}\r\n\r\n", b""
 
 
-def asked(answers: Answers, body: dict[str, Any]) -> dict[str, Any]:
-    """Return a client's reply to a server's messages, which follow a late answer to an earlier request."""
+@asynccontextmanager
+async def connected(answers: Answers):
+    """Yield a client and the server's ends of its connections. Each answer follows a late one."""
+    accepted = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        accepted.append(writer)
         writer.write(b'INFO {"server_name": "n0"}\r\n')
         inbox = ""
         while line := (await reader.readline()).decode().split():
@@ -47,16 +51,21 @@ def asked(answers: Answers, body: dict[str, Any]) -> dict[str, Any]:
                     kind = "HMSG" if headers else "MSG"
                     writer.write(f"{kind} {line[2]} 1 {sizes}\r\n{headers}".encode() + data + b"\r\n")
 
+    server = await asyncio.start_server(serve, "127.0.0.1", 0)
+    door = server.sockets[0].getsockname()[:2]
+    client = NatsClient(Place("n0", {"n0": "127.0.0.1"}, Path(), {}, doors={"n0": {PORT: door}}))
+    try:
+        async with asyncio.timeout(10):
+            yield client, accepted
+    finally:
+        await client.close()
+        server.close()
+
+
+def asked(answers: Answers, body: dict[str, Any]) -> dict[str, Any]:
     async def main() -> dict[str, Any]:
-        server = await asyncio.start_server(serve, "127.0.0.1", 0)
-        door = server.sockets[0].getsockname()[:2]
-        place = Place("n0", {"n0": "127.0.0.1"}, Path(), {}, doors={"n0": {PORT: door}})
-        client = NatsClient(place)
-        try:
-            return await asyncio.wait_for(client.request(body), 10)
-        finally:
-            await client.close()
-            server.close()
+        async with connected(answers) as (client, _):
+            return await client.request(body)
 
     return asyncio.run(main())
 
@@ -85,6 +94,35 @@ def test_a_read_takes_all_batches() -> None:
         return [stored(4, "6", 0), end(4, 0)]
 
     assert asked(answers, {"type": "read"}) == {"value": [5, 6, 7]}
+
+
+def one_element(subject, _payload):
+    return [stored(1, "5", 0), end(1, 0)] if "DIRECT" in subject else [("", b'{"seq": 1}')]
+
+
+def test_requests_in_turn_share_a_connection():
+    async def main():
+        async with connected(one_element) as (client, accepted):
+            for _ in range(2):
+                assert await client.request({"type": "add", "element": 5}) == {}
+                assert await client.request({"type": "read"}) == {"value": [5]}
+            assert len(accepted) == 1
+
+    asyncio.run(main())
+
+
+def test_a_connection_that_ended_after_a_ping_is_not_reused():
+    async def main():
+        async with connected(one_element) as (client, accepted):
+            await client.request({"type": "read"})
+            accepted[0].write(b"PING\r\n")
+            accepted[0].close()
+            reader, _ = client._connections._idle[0]
+            await until(lambda: reader.has_ended)
+            assert await client.request({"type": "read"}) == {"value": [5]}
+            assert len(accepted) == 2
+
+    asyncio.run(main())
 
 
 def test_a_read_that_lacks_a_message_has_no_answer() -> None:
