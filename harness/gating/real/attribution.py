@@ -37,6 +37,7 @@ TEXTS = {
     "starved": "A run that lacked CPU time failed, but none of its repetitions did: {}.",
     "undecided": "This failure may be new, and needs more --minutes: {}.",
 }
+OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop the change: {}."
 
 
 class Attribution(Experiment):
@@ -117,6 +118,8 @@ class Attribution(Experiment):
             return finding_of(case, TEXTS["new"].format(case.failure.sign))
         finding = finding_of(case, TEXTS[origin].format(case.failure.sign))
         finding.level = "warning"
+        if origin == "old" and not case.total.failed[BASE]:  # the count of repetitions does not show it
+            finding.text = OLD_ELSEWHERE.format(case.failure.sign)
         if origin == "undecided" and self._may_accept(case):
             finding.text = self._why_undecided(case)
             finding.key = OF_THE_BASE + case.failure.name

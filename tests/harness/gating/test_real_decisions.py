@@ -214,6 +214,16 @@ def test_a_line_accepts_a_rare_crash_only_for_its_reason(reason, verdict):
     assert answer(reason, [suggested.key.removeprefix(acceptance.OF_THE_BASE)]).verdict == verdict
 
 
+@pytest.mark.parametrize(("base", "is_elsewhere"), [(".", True), ("L", False)])
+def test_a_finding_says_if_the_base_failed_only_outside_the_repetitions(base, is_elsewhere):
+    bench = bench_of(failing(base=base))
+    bench.attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
+    answer = attributed(bench)
+    [finding] = answer.findings
+    assert answer.verdict == "valid"
+    assert ("another run" in finding.text) == is_elsewhere
+
+
 def test_a_failure_of_the_base_makes_a_pass_weak():
     assert attributed(bench_of(failing(base="L", change="L"))).weak
     assert attributed(bench_of(failing(), [LOST])).weak
