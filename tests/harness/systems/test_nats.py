@@ -125,6 +125,11 @@ def test_a_connection_that_ended_after_a_ping_is_not_reused():
     asyncio.run(main())
 
 
+def test_a_read_of_a_message_without_its_position_has_no_answer():
+    with pytest.raises(UnknownError, match="position"):
+        asked(lambda *_: [("", b"7"), end(1, 0)], {"type": "read"})
+
+
 def test_a_read_that_lacks_a_message_has_no_answer() -> None:
     with pytest.raises(UnknownError, match="lost on their way"):
         asked(lambda *_: [stored(1, "7", 0), stored(3, "5", 2), end(3, 0)], {"type": "read"})
