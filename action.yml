@@ -69,7 +69,7 @@ runs:
         GATE_INSTALL: ${{ inputs.install }}
       run: |
         wheels=("$RUNNER_TEMP"/splitbrain-wheel/*.whl)
-        xargs python -m pip install --quiet "${wheels[0]}[fuse]" <<<"$GATE_INSTALL"
+        xargs python -m pip install --quiet "${wheels[0]}" <<<"$GATE_INSTALL"
     - id: gate
       name: Run the gate
       shell: bash

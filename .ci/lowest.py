@@ -11,6 +11,6 @@ from pathlib import Path
 project = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())["project"]
 extras = project["optional-dependencies"]
 clients = [wanted for wanted in extras["dev"] if wanted.startswith("mcp")]
-for wanted in (*project["dependencies"], *extras["fast"], *extras["fuse"], *extras["dask"], *clients):
+for wanted in (*project["dependencies"], *extras["fast"], *extras["dask"], *clients):
     print(re.sub(r">=([0-9.]+).*", r"==\1", wanted))
 print(*extras["dev"], sep="\n")

@@ -10,7 +10,7 @@ fails with one of the bug's symptoms; other failures are listed. A failure of a 
 the list names it as a known failure of that system. Times include the hunt's preparation, but not the first build of
 a stack's images. A NAME may be a pattern. CPU time is that of the hunt and all its descendants, including the nodes.
 
-It needs root, `micromamba`, Debian's `python3-venv`, and the extra `fuse`; stacks need `npm` and `docker-compose`.
+It needs root, `micromamba`, Debian's `python3-venv` and `fuse3`; stacks need `npm` and `docker-compose`.
 Where no image registry is reachable, first run `EXTRA=apt compose/base-image.sh splitbrain-debian`, and set
 BASE_IMAGE=splitbrain-debian. It installs the programs into ``--directory``, where it also keeps the hunts, and
 missing Debian packages into the system. The exit code is 1 if there was a false alarm, or if fewer than four in five

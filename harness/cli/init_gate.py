@@ -74,7 +74,7 @@ PROCESSES = Kind(
     30,
     """\
       - run: sudo apt-get update && sudo apt-get install -y fuse3 libfaketime  # for disk and clock faults
-      - run: pip install "$SPLITBRAIN" mfusepy
+      - run: pip install "$SPLITBRAIN"
       # Also install your compiler, and what the client file imports. Network faults need root.
 """,
     'sudo -E env "PATH=$PATH" "PYTHONPATH=$PYTHONPATH" ',  # sudo drops both, even with -E
@@ -85,7 +85,7 @@ GUEST = Kind(
     50,
     """\
       - run: sudo apt-get update && sudo apt-get install -y fuse3 flex bison bc
-      - run: pip install "$SPLITBRAIN" mfusepy
+      - run: pip install "$SPLITBRAIN"
       - id: kernel
         run: echo "name=$(splitbrain vm name)" >> "$GITHUB_OUTPUT"
       - uses: actions/cache/restore@v5

@@ -55,7 +55,7 @@ def missing_programs() -> str:
     if shutil.which("fusermount3") is None:
         return NO_FUSERMOUNT
     if find_spec("mfusepy") is None:
-        return "the package mfusepy is not installed (pip install 'splitbrain[fuse]')"
+        return "the package mfusepy is not installed (pip install mfusepy)"
     return _unloadable()
 
 
