@@ -39,7 +39,9 @@ KIND = "fuse.splitbrain"
 SOURCE = "splitbrain-"
 PATIENCE_S = 30.0
 NO_FUSERMOUNT = "fusermount3 is not on the PATH (Debian: fuse3)"
-SERVER = ForkServer("harness.live.faults.mount", path=[str(ROOT)])
+LIBFUSE_3 = {"FUSE_LIBRARY_NAME": "fuse3"}
+"""Without this variable mfusepy prefers libfuse 2, which cannot mount a directory that has files."""
+SERVER = ForkServer("harness.live.faults.mount", path=[str(ROOT)], variables=LIBFUSE_3)
 """It runs while any folder is mounted. A process that makes many runs keeps it running in between."""
 
 
@@ -63,7 +65,7 @@ def missing_programs() -> str:
 def _unloadable() -> str:
     """Say why the installed mfusepy cannot be imported, for example because libfuse is missing; empty if it can."""
     command = [sys.executable, "-c", "import mfusepy"]
-    tried = subprocess.run(command, capture_output=True, text=True, check=False)
+    tried = subprocess.run(command, env=os.environ | LIBFUSE_3, capture_output=True, text=True, check=False)
     last = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
     return f"the package mfusepy does not work here: {last}" if tried.returncode else ""
 

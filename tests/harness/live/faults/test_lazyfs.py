@@ -326,3 +326,24 @@ def test_a_mounted_directory_holds_sockets_and_pipes(folder: Path, monkeypatch: 
 
     monkeypatch.chdir(folder.parent)  # the path of a socket must be short
     assert asyncio.run(use_around_power_losses()) == [b"x"] * 3
+
+
+@pytest.mark.needs("fuse")
+def test_the_mount_uses_libfuse_3_and_leaves_the_variables_of_nodes_alone(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FUSE_LIBRARY_NAME", "fuse")  # what mfusepy prefers where both versions are installed
+    lazyfs._unloadable.cache_clear()
+    assert not lazyfs.missing()
+    asyncio.run(mount_with_a_file(folder))
+    assert os.environ["FUSE_LIBRARY_NAME"] == "fuse"
+
+
+async def mount_with_a_file(folder: Path) -> None:
+    (folder / "file").write_text("kept")
+    disk = Lossy("n0", folder)
+    try:
+        await disk.open()
+        assert mounted(folder)
+    finally:
+        await disk.close()
