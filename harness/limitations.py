@@ -1,0 +1,199 @@
+"""What a verdict lacks. Each limitation is a record, and ``RULES`` says what its kind does to a pass.
+
+Tests, campaigns, hunts and gates collect these records, and derive their output from them. Nothing reads their text.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import NamedTuple
+
+import msgspec
+
+MINUTES, SEED, REQUIRE_TESTED = "--minutes", "--seed", "--require-tested"
+MORE_TIME = f"allow more {MINUTES}"
+LESS_LOAD = "run the gate on a less busy machine"
+
+
+class Effect(StrEnum):
+    """What a limitation does to a pass."""
+
+    NOTE = "note"
+    """nothing; only reports and ``--verbose`` show it"""
+    WARNING = "warning"
+    """it is shown beside the verdict"""
+    WEAK = "weak"
+    """the pass is weak, which ``gate --strict`` rejects"""
+    INCONCLUSIVE = "inconclusive"
+    """there is no pass"""
+
+
+class Kind(StrEnum):
+    """The kinds of limitation. Their values are stored in ``gate.json`` and ``campaign.json``."""
+
+    TOO_FEW_RUNS = "too-few-runs"
+    COST_UNDECIDED = "cost-undecided"
+    ATTRIBUTION_UNFINISHED = "attribution-unfinished"
+    PERHAPS_MORE_FREQUENT = "perhaps-more-frequent"
+    UNATTRIBUTED = "unattributed"
+    UNCONFIRMED = "unconfirmed"
+    NO_VERDICT = "no-verdict"
+    NOT_COMPARABLE = "not-comparable"
+    LINES_UNKNOWN = "lines-unknown"
+
+    FAULTS_MISSING = "faults-missing"
+    NOT_EXERCISED = "not-exercised"
+    NOT_SEPARATED = "not-separated"
+    NOT_COMPARED = "not-compared"
+    CHECKS_CHANGED = "checks-changed"
+    OLD_FAILURES = "old-failures"
+    RUN_MISSING = "run-missing"
+    BELOW_FLOOR = "below-floor"
+    COST_UNMEASURED = "cost-unmeasured"
+    BUSY_MACHINE = "busy-machine"
+
+    UNTRIED = "untried"
+    WORKLOAD_SKIPPED = "workload-skipped"
+    UNKNOWN_RUNS = "unknown-runs"
+    STARVED = "starved"
+    FAULTS_INEFFECTIVE = "faults-ineffective"
+    CHECKER_WARNING = "checker-warning"
+    CHECKER_REMARK = "checker-remark"
+    NOT_CHECKED = "not-checked"
+    NEVER_CHECKED = "never-checked"
+    EXCUSED = "excused"
+    TOLERATED = "tolerated"
+
+    NOTHING_TO_CHECK = "nothing-to-check"
+    UNREACHED = "unreached"
+    INAPPLICABLE = "inapplicable"
+
+
+class Rule(NamedTuple):
+    """One row of the table of kinds."""
+
+    effect: Effect
+    meaning: str
+    flag: str = ""
+    """the flag that a suggested command raises, if it is ``MINUTES``, and otherwise omits"""
+    label: str = "warning"
+    """what its line begins with in the output of a test, a campaign or a hunt"""
+
+
+RULES = {
+    Kind.TOO_FEW_RUNS: Rule(Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", MINUTES),
+    Kind.COST_UNDECIDED: Rule(Effect.INCONCLUSIVE, "A cost may have grown beyond its tolerance.", MINUTES),
+    Kind.ATTRIBUTION_UNFINISHED: Rule(
+        Effect.INCONCLUSIVE, "A failure needs more repetitions to tell whether it is new.", MINUTES
+    ),
+    Kind.PERHAPS_MORE_FREQUENT: Rule(
+        Effect.INCONCLUSIVE, "A simulated failure of the base may have become more frequent.", SEED
+    ),
+    Kind.UNATTRIBUTED: Rule(Effect.INCONCLUSIVE, "Repetitions cannot tell whether a failure is new."),
+    Kind.UNCONFIRMED: Rule(
+        Effect.INCONCLUSIVE, "A failure was neither confirmed nor cleared.", label="unconfirmed failure"
+    ),
+    Kind.NO_VERDICT: Rule(Effect.INCONCLUSIVE, "A needed run hung or broke, or most runs were unknown."),
+    Kind.NOT_COMPARABLE: Rule(Effect.INCONCLUSIVE, "An upgrade or a cost could not be tested."),
+    Kind.LINES_UNKNOWN: Rule(
+        Effect.INCONCLUSIVE, "`--require-tested` cannot see which lines ran.", REQUIRE_TESTED
+    ),
+    Kind.FAULTS_MISSING: Rule(
+        Effect.WEAK,
+        "A fault applies, but lacks root, a package or a declaration, or keeps nodes from starting.",
+    ),
+    Kind.NOT_EXERCISED: Rule(Effect.WEAK, "The runs were not seen to reach the change."),
+    Kind.NOT_SEPARATED: Rule(Effect.WEAK, "The base used a part of the change."),
+    Kind.NOT_COMPARED: Rule(Effect.WEAK, "The base lacks the system, or fails without faults."),
+    Kind.CHECKS_CHANGED: Rule(
+        Effect.WEAK, "The change edits a real system's test, or the base's checks do not fit it."
+    ),
+    Kind.OLD_FAILURES: Rule(Effect.WEAK, "Failures of the base may hide new ones."),
+    Kind.RUN_MISSING: Rule(Effect.WEAK, "A planned run had no verdict, or sent no requests."),
+    Kind.BELOW_FLOOR: Rule(Effect.WEAK, "A shortened gate made fewer runs than the default floor.", MINUTES),
+    Kind.COST_UNMEASURED: Rule(Effect.WEAK, "A cost varied too much, or a setup was not measured.", MINUTES),
+    Kind.BUSY_MACHINE: Rule(Effect.WEAK, "The gate's runs lacked CPU time."),
+    Kind.UNTRIED: Rule(Effect.WARNING, "Time ran out before some workloads or faults were tried."),
+    Kind.WORKLOAD_SKIPPED: Rule(Effect.WARNING, "A workload could not be checked."),
+    Kind.UNKNOWN_RUNS: Rule(Effect.WARNING, "Some short runs were unknown."),
+    Kind.STARVED: Rule(Effect.WARNING, "A run lacked CPU time."),
+    Kind.FAULTS_INEFFECTIVE: Rule(
+        Effect.WARNING, "Faults were late, too short or not felt, or missed their target."
+    ),
+    Kind.CHECKER_WARNING: Rule(Effect.WARNING, "A checker found that runs tested little."),
+    Kind.CHECKER_REMARK: Rule(Effect.WARNING, "A checker qualified its valid verdict.", label="note"),
+    Kind.NOT_CHECKED: Rule(Effect.WARNING, "A guarantee was not checked in a run.", label="not checked"),
+    Kind.NEVER_CHECKED: Rule(
+        Effect.WARNING, "A guarantee was checked in none of the runs.", label="not checked in any run"
+    ),
+    Kind.EXCUSED: Rule(Effect.WARNING, "A checker exempted a part of a run.", label="excused"),
+    Kind.TOLERATED: Rule(Effect.WARNING, "The promises allow something suspicious.", label="tolerated"),
+    Kind.NOTHING_TO_CHECK: Rule(
+        Effect.NOTE, "A checker of nodes or timing had nothing to check.", label="not checked in any run"
+    ),
+    Kind.UNREACHED: Rule(Effect.NOTE, "No run had a workload, fault variant or setting.", label="not tested"),
+    Kind.INAPPLICABLE: Rule(
+        Effect.NOTE,
+        "A fault was left out on purpose, or cannot apply to this system or environment.",
+        label="not tested",
+    ),
+}
+"""Summaries list the reasons for a weak pass in this order."""
+
+
+class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One thing that a verdict lacks."""
+
+    kind: Kind
+    subject: str
+    """what is lacking, as a clause without a period"""
+    remedy: str = ""
+    """what the user can do about it, as a clause; or as a sentence, if it needs a condition"""
+    extent: str = ""
+    """continues ``subject`` where there is room, as in `` (3 times)``"""
+    names: tuple[str, ...] = ()
+    """the faults, files or lines that it is about"""
+    details: tuple[str, ...] = ()
+    """further lines for a report"""
+    minutes: int | None = None
+    """the budget that would remove it, if that can be estimated; ``remedy`` then ends with ``MORE_TIME``"""
+
+    @property
+    def rule(self) -> Rule:
+        return RULES[self.kind]
+
+    @property
+    def effect(self) -> Effect:
+        return self.rule.effect
+
+    @property
+    def text(self) -> str:
+        """The subject with its remedy."""
+        lack = f"{self.subject}{self.extent}"
+        if not self.remedy:
+            return lack
+        separator = ". " if self.remedy[0].isupper() else "; "
+        estimate = "" if self.minutes is None else f", about {self.minutes}"
+        return f"{lack}{separator}{self.remedy}{estimate}"
+
+    @property
+    def line(self) -> str:
+        """Its line in a summary, a report or verbose output."""
+        return f"{self.rule.label}: {self.text}"
+
+    @property
+    def brief(self) -> str:
+        """Its line on the console. Only what changes the verdict has room for its remedy there."""
+        is_decisive = self.effect in (Effect.WEAK, Effect.INCONCLUSIVE)
+        return self.line if is_decisive else f"{self.rule.label}: {self.subject}"
+
+
+def having(limitations: Iterable[Limitation], *effects: Effect) -> list[Limitation]:
+    """Return the limitations that have one of these effects, each once."""
+    return list(dict.fromkeys(one for one in limitations if one.effect in effects))
+
+
+def brief_lines(limitations: Iterable[Limitation]) -> list[str]:
+    """Return the lines that the console shows without ``--verbose``."""
+    return list(dict.fromkeys(one.brief for one in limitations if one.effect is not Effect.NOTE))
