@@ -103,8 +103,8 @@ def _is_readable(descriptor: int, timeout_s: float | None) -> bool:
 class ForkServer:
     """The server for ``modules``. It starts with its first child, and runs until its last ``with`` block ends.
 
-    It imports from the directories in ``path``; by default, from those of this process. ``variables`` are added to its
-    environment for these imports.
+    It imports from the directories in ``path``; by default, from those of this process. ``variables`` are added to
+    its environment for these imports.
     """
 
     def __init__(
