@@ -40,8 +40,8 @@ class DiskTrouble(msgspec.Struct, frozen=True):
     """The faults of a node's disk; by default none."""
 
     refuses: str = ""
-    """``full``: writes fail with ENOSPC, the first one after half of its data; ``read-only``: writes fail with EROFS;
-    ``failed-sync``: syncs fail with EIO
+    """``full``: writes that need space fail with ENOSPC, the first one after half of its data; ``full-cow``: so do
+    overwrites; ``read-only``: writes fail with EROFS; ``failed-sync``: syncs fail with EIO
     """
     delay_us: int = 0
     """additional time of each sync"""

@@ -15,6 +15,7 @@ from nodes.power import PoweredFiles
 
 REFUSALS: dict[str, tuple[int, frozenset[str]]] = {
     "full": (errno.ENOSPC, frozenset({"append"})),
+    "full-cow": (errno.ENOSPC, frozenset({"append", "pwrite"})),
     "read-only": (errno.EROFS, frozenset({"append", "pwrite", "rename", "remove"})),
     "failed-sync": (errno.EIO, frozenset({"fdatasync", "sync_directory"})),
 }
@@ -65,8 +66,8 @@ class TroubledFiles(PoweredFiles):
         if trouble.refuses:
             try:
                 trouble.check("append")
-            except OSError:
-                if trouble.refuses == "full":  # simulate a partial write
+            except OSError as error:
+                if error.errno == errno.ENOSPC:  # simulate a partial write
                     super().append(name, data[: len(data) // 2])
                 raise
         super().append(name, data)

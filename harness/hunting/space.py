@@ -47,6 +47,7 @@ from workloads import registry as workloads
 
 LIVE_NODES = 3
 DRIFT = "clock:drift"
+FULL_COW = f"disk:{disk.FULL_COW}"
 TAMPER = "byzantine:tamper"
 UNCLAIMED = "the system does not claim to tolerate that"
 SKIPPED = "the promise `skip_faults` leaves that out"
@@ -174,6 +175,7 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
         family, shape = kind_of(name)
         given = name.partition(":")[0]
         usual = [f"{given}:{s.name}" for s in family.shapes if s.weight]
+        usual = [variant for variant in usual if variant != FULL_COW]
         # For a third-party system, `disk` also means the variants that a hunt leaves out.
         if given != "disk" or space.system.adapter is None:
             usual = space.faults.get(given) or usual
@@ -221,7 +223,7 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
             variants.add("disk:failed-sync")
     elif system.protocol is None:
         hunted -= {"power-loss", "disk"}
-    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER}
+    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER, FULL_COW}
 
 
 def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:

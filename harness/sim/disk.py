@@ -123,6 +123,7 @@ class SimFile:
 
 REFUSALS: dict[str, tuple[int, frozenset[str]]] = {
     "full": (errno.ENOSPC, frozenset({"append"})),
+    "full-cow": (errno.ENOSPC, frozenset({"append", "pwrite"})),
     "read-only": (errno.EROFS, frozenset({"append", "pwrite", "truncate", "rename", "remove"})),
     "failed-sync": (errno.EIO, frozenset({"fdatasync", "sync_directory"})),
 }
@@ -304,8 +305,8 @@ class SimFiles:
         """Raise OSError if a disk fault prevents appending. On a full disk, half of ``data`` is written first."""
         try:
             self._check_allowed("append")
-        except OSError:
-            if self.refuses == "full":
+        except OSError as error:
+            if error.errno == errno.ENOSPC:
                 self._names.setdefault(name, SimFile()).data += data[: len(data) // 2]
             raise
 

@@ -27,6 +27,7 @@ DELAY_US_MAX = 10_000_000
 PPM = 1_000_000
 CORE_MIN = 3
 """the fewest voters of which one may fail"""
+FULL, FULL_COW = "full", "full-cow"
 LOST = "lost"
 LOST_SNAPSHOTS = "lost-snapshots"
 DAMAGES = ("bit-flip", "lost-sector", "truncated", LOST)
@@ -136,7 +137,8 @@ def _mean_us(took_ns: int, syncs: int) -> int:
 
 # fault variant -> how a report describes the disk
 _DISKS = {
-    "full": "a full disk",
+    FULL: "a full disk",
+    FULL_COW: "a full copy-on-write disk",
     "read-only": "a read-only disk",
     "failed-sync": "a disk that failed to sync",
 }
@@ -186,8 +188,8 @@ _DELAY = Parameter(
 )
 
 
-def _refusing(name: str, doc: str, weight: int) -> Shape:
-    return Shape(name, doc, weight, _FEW, percent=(20, 70))
+def _refusing(name: str, doc: str, weight: int, *, by_name: bool = False) -> Shape:
+    return Shape(name, doc, weight, _FEW, percent=(20, 70), by_name=by_name)
 
 
 def _damaging(name: str, doc: str, weight: int) -> Shape:
@@ -208,7 +210,7 @@ FAMILY = Family(
     "disks are slow, reject writes or corrupt data",
     (
         Shape("slow", "syncs take longer", 4, (*_FEW, ("majority", 1), ("all", 1)), (_DELAY,)),
-        _refusing("full", "writes fail because the disk is full (ENOSPC)", 3),
+        _refusing(FULL, "writes that need more space fail because the disk is full (ENOSPC)", 3),
         _refusing("read-only", "writes fail because the file system is read-only (EROFS)", 1),
         _refusing("failed-sync", "syncs fail with an I/O error (EIO)", 2),
         _damaging("bit-flip", "one bit of the data is flipped", 2),
@@ -225,6 +227,7 @@ FAMILY = Family(
             uses=(DataPort,),
         ),
         Shape(LOST_SNAPSHOTS, "all snapshots are lost, but the log is intact", 0, nodes_min=2),
+        _refusing(FULL_COW, "overwrites fail too, as on a full copy-on-write file system", 1, by_name=True),
     ),
     applied,
     takes=(STABILITY,),
@@ -239,7 +242,9 @@ FAMILY = Family(
     "clean, each open descriptor gets the error once, and the data stays in the cache until a reboot. A node that "
     "goes on is rebooted when the fault ends. One that exits restarts with its cache, and is rebooted before the "
     "final reads at the latest. Further faults on a node alternate between the two. At most one write-back a second "
-    "fails, and none in `syncfs`. A full disk accepts writes only into space that `fallocate` has reserved. "
+    "fails, and none in `syncfs`. As in ext4, a full disk accepts overwrites, and writes into space that "
+    "`fallocate` has reserved. Appends and writes into holes fail. `full-cow` accepts only writes into reserved "
+    "space, and even a hunt injects it only if it is named. "
     "A corruption fault kills the node, modifies its largest file and restarts the node. If the node refuses to "
     "start, the file is restored when the fault ends. Generated schedules corrupt at most a minority of the "
     "nodes. A hybrid's voters are spared while there are fewer than three.",

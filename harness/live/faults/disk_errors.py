@@ -12,8 +12,9 @@ import msgspec
 
 from harness.live.faults.unsynced import PAGE, Disk
 from nemeses.port import DiskTrouble
+from nemeses.types.disk import FULL, FULL_COW
 
-ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS}
+ERRNOS = {FULL: errno.ENOSPC, FULL_COW: errno.ENOSPC, "read-only": errno.EROFS}
 """how the disk fails -> the error of each write"""
 FAILED_SYNC = "failed-sync"
 SYNC_GAP_S = 1.0
@@ -34,10 +35,10 @@ class DiskCounts(msgspec.Struct):
 class FaultyDisk:
     """Writes to a ``Disk`` and syncs it, unless the present trouble prevents that.
 
-    A full disk accepts writes only into space that fallocate has reserved. So it rejects other overwrites, as a
-    copy-on-write file system does. Failed syncs are ``SYNC_GAP_S`` apart, so that a node may go on as if nothing had
-    happened, and may also recover. If the syncs of its recovery failed too, it could only serve what it found in the
-    cache, and no system could be correct.
+    A full disk accepts writes into space that fallocate has reserved and, unless it copies on write, overwrites.
+    Failed syncs are ``SYNC_GAP_S`` apart, so that a node may go on as if nothing had happened, and may also recover.
+    If the syncs of its recovery failed too, it could only serve what it found in the cache, and no system could be
+    correct.
 
     ``on_error`` is called for each write or sync that fails.
     """
@@ -75,27 +76,40 @@ class FaultyDisk:
         self._counts.syncs = 0
         self._counts.sync_ns = 0
 
+    @property
+    def is_full(self) -> bool:
+        return self.trouble.refuses in (FULL, FULL_COW)
+
+    def room(self, fd: int, offset: int) -> int:
+        """Return how many bytes from this offset on can be written without more space on the disk."""
+        end = offset
+        while more := self._disk.reserved(fd, end) or self._overwritable(fd, end):
+            end += more
+        return end - offset
+
+    def _overwritable(self, fd: int, offset: int) -> int:
+        return 0 if self.trouble.refuses == FULL_COW else self._disk.stored(fd, offset)
+
     def check_writable(self, *, needs_space: bool) -> None:
         """Raise the OSError that a change would get now, if any."""
         refuses = self.trouble.refuses
-        if refuses == "read-only" or (refuses == "full" and needs_space):
+        if refuses == "read-only" or (self.is_full and needs_space):
             raise self._error(ERRNOS[refuses])
 
     def write(self, fd: int, data: bytes, offset: int) -> int:
         """Write the data. The write that fills the disk is a short one, if it can be."""
-        is_full = self.trouble.refuses == "full"
-        reserved = self._disk.reserved(fd, offset) if is_full else 0
-        if 0 < reserved < len(data):
+        room = self.room(fd, offset) if self.is_full else 0
+        if 0 < room < len(data):
             self._count_refusal()
-            return self._disk.write(fd, data[:reserved], offset)
-        if is_full and not reserved and not self._has_refused:
+            return self._disk.write(fd, data[:room], offset)
+        if self.is_full and not room and not self._has_refused:
             end = offset + len(data) // 2
             if end <= os.fstat(fd).st_size:
                 end -= end % PAGE  # existing pages are replaced whole
             if end > offset:
                 self._count_refusal()
                 return self._disk.write(fd, data[: end - offset], offset)
-        self.check_writable(needs_space=not reserved)
+        self.check_writable(needs_space=not room)
         written = self._disk.write(fd, data, offset, may_sync=False)
         if self._disk.is_synchronous(fd):
             self.sync(fd, data_only=True)

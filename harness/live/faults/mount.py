@@ -127,7 +127,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     def statfs(self, path: str) -> dict[str, int]:
         found = os.statvfs(self._disk.at(path))
-        free = {"f_bavail": 0, "f_bfree": 0} if self._faulty.trouble.refuses == "full" else {}
+        free = {"f_bavail": 0, "f_bfree": 0} if self._faulty.is_full else {}
         return {name: getattr(found, name) for name in FILE_SYSTEM} | free
 
     def _give_to_caller(self, path: str) -> None:
@@ -170,7 +170,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         if mode & ~FALLOC_FL_KEEP_SIZE:
             raise mfusepy.FuseOSError(errno.EOPNOTSUPP)
         if self._is_troubled():
-            self._faulty.check_writable(needs_space=self._disk.reserved(fh, offset) < size)
+            self._faulty.check_writable(needs_space=self._faulty.room(fh, offset) < size)
         self._disk.allocate(fh, offset, size, keeps_size=bool(mode))
         return 0
 

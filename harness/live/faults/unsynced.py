@@ -226,6 +226,10 @@ class Disk:
                 end = pages.stop * PAGE
         return end - offset
 
+    def stored(self, fd: int, offset: int) -> int:
+        """Return how many bytes the file has from this offset on, up to its next hole or its end."""
+        return os.lseek(fd, offset, os.SEEK_HOLE) - offset if offset < _size(fd) else 0
+
     def sync(self, fd: int, *, data_only: bool = False) -> None:
         """Sync a file. Then raise OSError if another descriptor's sync has failed since this one's last."""
         inode = self._open[fd][0]

@@ -13,12 +13,12 @@ import msgspec
 from harness.live.members.member import Member
 from harness.live.members.throttle import FULL_PERCENT, Throttle
 from nemeses.port import Damage, DiskTrouble, NodeState
-from nemeses.types.disk import LOST
+from nemeses.types.disk import FULL, FULL_COW, LOST
 from workloads.port import CallTimeoutError
 
 LATE_EXIT_S = 2.0
 """A node that ran out of memory just before its limit was lifted may take this long to be seen to exit."""
-ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.EIO}
+ERRNOS = {FULL: errno.ENOSPC, FULL_COW: errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.EIO}
 """how the disk fails -> the number of the error with which a node then ends"""
 
 

@@ -8,7 +8,7 @@ from harness.sim.disk import SimFiles
 from nemeses.port import Damage, DiskTrouble
 from tests.harness.sim.puppet import MS, Stage
 
-REFUSING = ["full", "read-only", "failed-sync"]
+REFUSING = ["full", "full-cow", "read-only", "failed-sync"]
 
 
 async def _ask(stage, replies, **order):

@@ -298,6 +298,7 @@ RULES = {
     "fast": Rule("clock:drift", {"rate_ppm": 250_000}, {DRIFT: 0.25}, drifted),
     "slow-disk": Rule("disk:slow", {"delay_us": DELAY_US}, {DISK: "slow"}, setting="disk"),
     "full": _refusing("disk:full", "ENOSPC"),
+    "full-cow": _refusing("disk:full-cow", "ENOSPC"),
     "read-only": _refusing("disk:read-only", "EROFS"),
     "failed-sync": _refusing("disk:failed-sync", "EIO", CRASH | LOSS),
     "bit-flip": Rule("disk:bit-flip", {"position_ppm": 500_000}, {}, lost_data, CRASH | LOSS),

@@ -129,8 +129,31 @@ def reserved_space(mode, file):
 
 
 def full_overwrite(file):
+    os.write(file.fd, bytes(2 * PAGE))
+    os.fsync(file.fd)
     file.cause("fill")
-    return outcome(os.pwrite, file.fd, b"c" * PAGE, 0)
+    written = [os.pwrite(file.fd, b"c" * PAGE, at) for at in (1, 3 * PAGE)]
+    return written, outcome(os.fsync, file.fd), file.after("power-loss")
+
+
+def full_reservation_of_data(file):
+    file.cause("fill")
+    return outcome(os.posix_fallocate, file.fd, 0, 2 * PAGE)
+
+
+def full_growth(size, file):
+    """Write after the data, or into a hole if ``size`` is greater. The first write may still find some space."""
+    os.ftruncate(file.fd, size)
+    os.fsync(file.fd)
+    file.cause("fill")
+    return [outcome(os.pwrite, file.fd, b"d" * (1 << 20), at << 20) for at in (1, 2)][-1]
+
+
+def full_append_within_a_block(file):
+    os.write(file.fd, b"c")
+    os.fsync(file.fd)
+    file.cause("fill")
+    return outcome(os.write, file.fd, b"d")
 
 
 def syncfs_after_failure(file):
@@ -156,6 +179,10 @@ CASES = {
     "reserved-space": partial(reserved_space, 0),
     "reserved-space-beyond-the-end": partial(reserved_space, 1),
     "full-overwrite": full_overwrite,
+    "full-reservation-of-data": full_reservation_of_data,
+    "full-hole": partial(full_growth, 1 << 24),
+    "full-append": partial(full_growth, 2 * PAGE),
+    "full-append-within-a-block": full_append_within_a_block,
     "syncfs-after-failure": syncfs_after_failure,
 }
 

@@ -21,6 +21,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nemeses.port import DiskTrouble
+from tests.harness.live.faults import disk_calls
 from tests.harness.live.faults.unsynced_files import fresh, put
 
 CLIENT = """
@@ -102,6 +103,24 @@ def test_a_full_disk_takes_part_of_one_write_and_rejects_the_rest(tmp_path: Path
     disk.close(fd)
 
 
+@pytest.mark.parametrize(("refuses", "overwrites"), [("full", True), ("full-cow", False)])
+def test_a_full_disk_accepts_overwrites_unless_it_copies_on_write(
+    tmp_path: Path, refuses: str, overwrites: bool
+) -> None:
+    disk = fresh(tmp_path)
+    faulty = FaultyDisk(disk)
+    fd = disk.open("f", os.O_RDWR | os.O_CREAT)
+    disk.write(fd, bytes(PAGE), 0)
+    disk.truncate(fd, 100 * PAGE)
+    faulty.set(DiskTrouble(refuses=refuses))
+    written = [
+        disk_calls.outcome(faulty.write, fd, b"a", offset) for offset in (0, PAGE - 1, 50 * PAGE, 100 * PAGE)
+    ]
+    assert written == ["ok" if overwrites else "ENOSPC"] * 2 + ["ENOSPC"] * 2
+    assert faulty.counts().refused == written.count("ENOSPC")
+    disk.close(fd)
+
+
 def spec_of(tmp_path: Path, on_error: str) -> RunSpec:
     file = tmp_path / "client.py"
     file.write_text(CLIENT.format(on_error=on_error))
@@ -120,6 +139,13 @@ def test_a_hunt_has_disk_errors_and_restarts_but_damages_no_data(tmp_path: Path)
         "disk:failed-sync",
         "disk:slow",
     }
+
+
+@pytest.mark.needs("fuse")
+@pytest.mark.parametrize("name", ["disk", "disk:full-cow"])
+def test_a_hunt_fills_a_copy_on_write_disk_only_by_name(tmp_path: Path, name: str) -> None:
+    space = search_space(spec_of(tmp_path, "raise"), ["g-set"], nemesis=[name])
+    assert ("disk:full-cow" in space.faults["disk"]) == (name != "disk")
 
 
 @pytest.mark.nightly

@@ -18,15 +18,19 @@ from tests.harness.live.faults import disk_calls
 
 TROUBLES = {"fail": "failed-sync", "fill": "full", "heal": ""}
 DELIBERATE = {
-    # The model is a copy-on-write file system here.
-    "full-overwrite": ("ENOSPC", "ok"),
+    # Any append can be the one that needs a new block, so the model does not wait for that one.
+    "full-append-within-a-block": ("ENOSPC", "ok"),
     # Its syncfs cannot report the error, and so must not lose the page.
     "syncfs-after-failure": ([0, "b*4096 a*4096"], [-1, "a*8192"]),
 }
 """case -> the model's result, and the real one"""
 CACHED = ["ok", "a*8192 b*4096"]
-# Where the two differ, the model follows XFS: a failed append does not make the file longer.
-DIFFERENCES = {"xfs": {}, "ext4": {"append": ([*CACHED, "a*8192"], [*CACHED, "a*8192 0*4096"])}}
+DIFFERENCES = {
+    # When it is full, the model follows ext4: blocks that a file has can be reserved again.
+    "xfs": {"full-reservation-of-data": ("ok", "ENOSPC")},
+    # Otherwise it follows XFS: a failed append does not make the file longer.
+    "ext4": {"append": ([*CACHED, "a*8192"], [*CACHED, "a*8192 0*4096"])},
+}
 
 
 async def on_model(top, names, *, has_points=False):
