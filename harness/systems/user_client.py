@@ -34,6 +34,7 @@ from harness.systems.port import (
     RefusedError,
     UnknownError,
 )
+from harness.systems.wrong_port import PortCheck
 
 T = TypeVar("T")
 Outcome = tuple[Any, Exception | None]
@@ -231,7 +232,9 @@ class ThreadedClient:
         endpoint: tuple[str, int],
         attributes: Mapping[str, Any] | None = None,
         unsure: tuple[type[Exception], ...] = (),
+        port_check: PortCheck | None = None,
     ) -> None:
+        self._port_check = port_check
         self._make = make
         self.endpoint = endpoint
         self._attributes = attributes or {}
@@ -261,6 +264,8 @@ class ThreadedClient:
 
         def ask() -> None:
             outcome = _outcome(worker.invoke, body)
+            if self._port_check is not None:
+                outcome = outcome[0], self._port_check.explain(outcome[1])
             if self._is_closed:  # the event loop may be gone, and then ``finish`` is never called
                 worker.close()
                 worker.stop()

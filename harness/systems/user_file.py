@@ -41,6 +41,7 @@ from harness.systems.port import (
 from harness.systems.sql import adapter as sql
 from harness.systems.sql.client import SqlClient
 from harness.systems.user_client import ThreadedClient, run_in_thread
+from harness.systems.wrong_port import PortCheck
 from nodes.promises import Promises, check_groups
 from splitbrain_loader import UserFile
 
@@ -96,6 +97,7 @@ class ClientFileAdapter(Adapter):
                 f"port: expected the server's port number for client connections, got {port!r}"
             )
         self._port = port
+        self._port_checks: dict[tuple[str, int], PortCheck] = {}
         self._command = namespace.get("command")
         if self._command is not None and not callable(self._command) and not isinstance(self._command, list):
             raise ValueError(
@@ -208,7 +210,15 @@ class ClientFileAdapter(Adapter):
         if place.histories is not None:
             values["histories"] = place.histories
         endpoint = values["members"].get(place.name, (place.address, 0))
-        return ThreadedClient(self._make, endpoint, values, self._unknown_errors)
+        check = self._port_check(place.name, values["members"])
+        return ThreadedClient(self._make, endpoint, values, self._unknown_errors, check)
+
+    def _port_check(self, node: str, endpoints: Mapping[str, tuple[str, int]]) -> PortCheck | None:
+        """Return the check for a node whose port is forwarded. It outlasts restarts, as the endpoint does."""
+        if node not in endpoints or endpoints[node][1] == (port := ports_of(self, node)[0]):
+            return None
+        check = PortCheck(endpoints[node], port, endpoints.values())
+        return self._port_checks.setdefault(endpoints[node], check)
 
     async def _call(self, hook: str, places: Mapping[str, Place], *arguments: Any) -> Any:
         """Call a hook of the client file with ``arguments`` and the optional keyword arguments that it declares."""

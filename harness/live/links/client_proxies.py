@@ -15,6 +15,7 @@ from nemeses.types.lose_reply import CLIENTS, Exchange, ReplyLoss
 
 HOST = "127.0.0.1"
 CHUNK = 1 << 16
+BACKLOG = 1024
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Dial = Callable[[str, int], Awaitable[Streams]]
@@ -46,9 +47,13 @@ class _Silence(NamedTuple):
 
 
 class ClientProxies:
-    """One listener for each port of a node that clients ask for. It stays the same while the node restarts."""
+    """One listener for each port of a node that clients ask for. It stays the same while the node restarts.
 
-    def __init__(self, dial: Dial) -> None:
+    ``hosts`` gives nodes a loopback address of their own. Their listeners then keep the port's number if it is free.
+    """
+
+    def __init__(self, dial: Dial, hosts: Mapping[str, str] | None = None) -> None:
+        self._hosts = hosts or {}
         self.losses: list[ReplyLoss] = []
         self._dial = dial
         self._loop = asyncio.get_running_loop()
@@ -64,9 +69,10 @@ class ClientProxies:
         """Return where to connect in order to reach ``port`` of ``node``. Any thread may call this."""
         with self._lock:
             if (node, port) not in self._listeners:
-                listener = self._listeners[node, port] = socket.create_server((HOST, 0), backlog=1024)
+                listener = self._listeners[node, port] = self._bind(node, port)
                 asyncio.run_coroutine_threadsafe(self._listen(listener, node, port), self._loop)
-            return HOST, self._listeners[node, port].getsockname()[1]
+            address: tuple[str, int] = self._listeners[node, port].getsockname()
+            return address
 
     def endpoints(self, node: str) -> Mapping[int, tuple[str, int]]:
         """Return a mapping that has an ``endpoint`` for any port of ``node``."""
@@ -98,6 +104,12 @@ class ClientProxies:
             listener.close()
         for writer in self._writers:
             _reset(writer)
+
+    def _bind(self, node: str, port: int) -> socket.socket:
+        if node in self._hosts:
+            with suppress(OSError):  # another program may listen at this port of every address
+                return socket.create_server((self._hosts[node], port), backlog=BACKLOG)
+        return socket.create_server((HOST, 0), backlog=BACKLOG)
 
     async def _listen(self, listener: socket.socket, node: str, port: int) -> None:
         self._servers.append(await asyncio.start_server(partial(self._serve, node, port), sock=listener))
