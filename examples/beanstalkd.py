@@ -10,6 +10,7 @@ from typing import Any
 
 port = 11300
 programs = ["beanstalkd"]
+settings = {"flags": "further arguments of beanstalkd, such as -F, which turns syncs off"}
 __splitbrain__ = {"workloads": ["g-set"]}
 
 PADDING = "x" * 8000
@@ -18,7 +19,8 @@ ONE_AT_A_TIME = threading.Lock()
 
 
 def command(place: Any) -> list[str]:
-    return ["beanstalkd", "-l", place.address, "-b", str(place.folder), "-f0", "-s16384", "-z8192"]
+    flags = place.config.get("flags", "").split()
+    return ["beanstalkd", "-l", place.address, "-b", str(place.folder), "-f0", "-s16384", "-z8192", *flags]
 
 
 class Client:
