@@ -36,15 +36,16 @@ Strike = Callable[[Any, str], Awaitable[None]]
 NEEDS = (LIFE, STABILITY)
 """a kill has an observable effect only on a node that no other fault has brought down (``Family.needs``)"""
 NO_FILES = (
-    "{} had written nothing in the data directory, so the power loss was only a kill; keep files in "
-    "$SPLITBRAIN_DATA, or use `kill` for a node without any"
+    "{} had written nothing in the data directory while serving, so the power loss was only a kill; keep data in "
+    "$SPLITBRAIN_DATA and inject the fault after some writes, or use `kill` for a node without files"
 )
 
 
 def crashing(strike: Strike, *, needs_files: bool = False) -> Applied:
     """Return a fault context manager that crashes each target with ``strike(port, node)`` and restarts it on exit.
 
-    With ``needs_files``, the fault takes effect only on a node that has written to its data directory.
+    With ``needs_files``, the fault takes effect only on a node that has written to its data directory while
+    it served, in this or an earlier incarnation.
     """
 
     @asynccontextmanager

@@ -133,7 +133,8 @@ class NodeState(msgspec.Struct):
     is_clock_observable: bool = True
     """false if nothing can tell whether the node has read its shifted clock"""
     has_written: bool = True
-    """false if a program that could keep its files anywhere has changed nothing in its data directory so far"""
+    """false if a program that could keep its files anywhere has so far neither written nor synced in its data
+    directory while it served. The cluster's setup and the node's starts do not count"""
 
 
 class BasePort(Protocol):

@@ -31,7 +31,7 @@ FAMILY = Family(
     needs=NEEDS,
     uses=(PowerPort,),
     words=Words(lambda targets, _: Phrase(listing(targets) or "a node", "", "lost power"), observed, rank=20),
-    evidence="a running node exited, and had written to its data directory",
+    evidence="a running node exited, and had written or synced in its data directory while it served",
     details="The fault often targets most or all nodes, because a missing fsync loses acknowledged data only "
     "when several replicas lose power together. A third-party node's `sync` and `syncfs` count only if it can have "
     "a seccomp listener (Linux 5.19); otherwise the run prints a warning.",

@@ -48,6 +48,8 @@ class FaultyDisk:
         self.trouble = DiskTrouble()
         self._disk = disk
         self._counts = DiskCounts()
+        self.is_serving = False
+        """whether the node has finished its start. What it writes before that, such as a pid file, is not noted"""
         self._has_refused = False
         """whether the present trouble has had an effect"""
         self._refused_at = 0.0
@@ -65,12 +67,15 @@ class FaultyDisk:
         )
 
     @property
-    def has_written(self) -> bool:
-        """Whether the node has tried to change anything on the disk."""
-        return self._counts.has_written
+    def awaits_write(self) -> bool:
+        """Whether the node serves, but has never yet tried to change or sync anything while it did."""
+        return self.is_serving and not self._counts.has_written
 
     def note_write(self) -> None:
         self._counts.has_written = True
+
+    def forget_writes(self) -> None:
+        self._counts.has_written = False
 
     def reset_syncs(self) -> None:
         self._counts.syncs = 0

@@ -140,12 +140,24 @@ class Lossy:
         whether its recovery trusts pages that are not on the disk. So a node that went on until it was killed is
         rebooted, one that exited keeps its cache, and its later faults alternate.
         """
+        await self.set_serving(is_serving=False)
         if not (self.may_fail and (await self._counts("restart")).has_stale_cache):
             return False
         if not self._has_chosen:
             self._has_chosen = True
             self._keeps_cache = not (was_killed if self._keeps_cache is None else self._keeps_cache)
         return not self._keeps_cache
+
+    async def set_serving(self, *, is_serving: bool) -> None:
+        """Say whether the node serves. Only what it writes or syncs then counts for ``NodeState.has_written``."""
+        if self._process is not None:
+            await self._counts(f"serving {is_serving:d}")
+
+    async def end_setup(self) -> None:
+        """Make the present files durable. The writes so far then no longer count for ``NodeState.has_written``."""
+        await asyncio.to_thread(settle, self._folder)
+        if self._process is not None:
+            await self._counts("settled")
 
     async def plan_reboot(self) -> bool:
         """If failed syncs have left pages only in the cache, make the next start a reboot, and return True."""

@@ -13,6 +13,8 @@ reads commands from stdin and replies on stdout:
 | `drop` | the same, but only the pages of failed syncs are lost |
 | `trouble JSON` | sets a `DiskTrouble`; then as `count` |
 | `restart` | resets the count of syncs; then as `count` |
+| `serving 1`, `serving 0` | says whether writes and syncs now count for `has_written`; then as `count` |
+| `settled` | resets `has_written`; then as `count` |
 | `count` | `counts` and `DiskCounts` as JSON |
 | end of input | unmounts the folder and ends |
 
@@ -109,7 +111,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return os.path.exists(f"/proc/{self._harness}/task/{thread}")
 
     def _note_write(self) -> None:
-        if not self._faulty.has_written and not self._is_harness(mfusepy.fuse_get_context()[2]):
+        if self._faulty.awaits_write and not self._is_harness(mfusepy.fuse_get_context()[2]):
             self._faulty.note_write()
 
     def _check_writable(self, *, needs_space: bool = False) -> None:
@@ -196,6 +198,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         self._disk.evict(path, range(-(-offset // PAGE), end // PAGE))
 
     def fsync(self, _path: str, datasync: int, fh: int) -> int:
+        self._note_write()
         (self._faulty if self._is_troubled() else self._disk).sync(fh, data_only=bool(datasync))
         return 0
 
@@ -209,6 +212,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return [".", "..", *os.listdir(self._disk.at(path))]
 
     def fsyncdir(self, path: str, _datasync: int, _fh: int) -> int:
+        self._note_write()
         self._disk.sync_folder(path)
         return 0
 
@@ -352,6 +356,10 @@ class Mount:
             self._faulty.set(msgspec.json.decode(argument, type=DiskTrouble))
         elif command == "restart":
             self._faulty.reset_syncs()
+        elif command == "serving":
+            self._faulty.is_serving = bool(int(argument))
+        elif command == "settled":
+            self._faulty.forget_writes()
         say(f"counts {msgspec.json.encode(self._faulty.counts()).decode()}")
 
     def _unmount(self, *how: str) -> None:

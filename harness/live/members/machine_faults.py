@@ -88,6 +88,7 @@ class Machine:
 
     async def started(self) -> None:
         """Reapply the active disk and memory faults after the node has restarted."""
+        await self._member.runner.set_serving(is_serving=self._member.initialised)
         if self._trouble != DiskTrouble():
             await self._send_disk_fault()
         if self._headroom_kb is not None:
@@ -141,6 +142,7 @@ class Machine:
             if not member.up:
                 return 0
             await member.kill()
+            await member.runner.set_serving(is_serving=False)
             self._damaged = await member.runner.damage(damage)
             self._lost = damage.how == LOST
             return self._damaged
@@ -153,6 +155,7 @@ class Machine:
         """
         runner = self._member.runner
         async with self._member.changing:
+            await runner.set_serving(is_serving=self._member.initialised)
             begun = self._lost and (runner.exit_status or 0) < 0
             await (runner.keep() if runner.up or begun else runner.mend())
             self._damaged = 0

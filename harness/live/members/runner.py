@@ -120,6 +120,9 @@ class Runner(ABC):
     async def flush(self) -> None:  # noqa: B027  optional
         """Make the node's present files survive a power loss."""
 
+    async def set_serving(self, *, is_serving: bool) -> None:  # noqa: B027  optional
+        """Tell the program's file system whether the changes that follow come from a node that serves."""
+
     async def set_disk(self, trouble: DiskTrouble) -> str:
         """Replace the faults of the program's file system. Return the previous ``refuses`` if it caused errors."""
         if trouble != DiskTrouble():

@@ -399,7 +399,11 @@ class ProcessRunner(LocalRunner):
 
     async def flush(self) -> None:
         if self._disk is not None:
-            await asyncio.to_thread(settle, self._data)
+            await self._disk.end_setup()
+
+    async def set_serving(self, *, is_serving: bool) -> None:
+        if self._disk is not None:
+            await self._disk.set_serving(is_serving=is_serving)
 
     async def set_disk(self, trouble: DiskTrouble) -> str:
         if self._disk is None or not self._disk.may_fail:

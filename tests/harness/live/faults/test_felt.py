@@ -17,13 +17,19 @@ from nemeses.fault import Fault
 from tests.text import mentions
 
 NODE = """
-import json, os, sys, time
+import json, mmap, os, sys, time
 
+if "maps" in sys.argv:
+    with open(os.environ["SPLITBRAIN_DATA"] + "/file", "a+b") as file:
+        file.truncate(4096)
+        mapped = mmap.mmap(file.fileno(), 0)
 for line in sys.stdin:
     message = json.loads(line)
     request = message["body"]
     if "reads-clock" in sys.argv:
         time.time()
+    if "maps" in sys.argv and request["type"] != "init":
+        mapped[0] = request["msg_id"] % 256
     if "writes" in sys.argv:
         with open(os.environ[sys.argv[-1]] + "/file", "a") as file:
             file.write(line)
@@ -42,6 +48,8 @@ JUMP = Fault(
     start_ms=200, stop_ms=1200, family="clock", shape="jump", target=("n0",), parameters={"offset_ms": 60_000}
 )
 POWER_LOSS = Fault(start_ms=500, stop_ms=600, family="power-loss", shape="all", target="all")
+KILL = replace(POWER_LOSS, family="kill")
+LATER_POWER_LOSS = replace(POWER_LOSS, start_ms=1200, stop_ms=3000, when_ready=True)
 
 
 def injected(folder: Path, script: str, fault: Fault, *earlier: Fault) -> tuple[str, Recorded]:
@@ -105,3 +113,27 @@ def test_a_power_loss_counts_if_the_node_has_files_under_it(
     assert (verdict, fault.took_effect) == ("valid" if is_felt else "unknown", is_felt)
     assert fault.acted
     assert is_felt or mentions(fault.idle, "n0", "SPLITBRAIN_DATA")
+
+
+@pytest.mark.needs("fuse")
+@pytest.mark.parametrize(
+    ("script", "is_felt"),
+    [
+        pytest.param("echo $$ > $SPLITBRAIN_DATA/pid\nexec $node", False, id="pid-file"),
+        pytest.param("exec $node maps", True, id="mmap"),
+    ],
+)
+@pytest.mark.nightly_except("pid-file")
+def test_only_writes_of_a_serving_node_make_a_power_loss_count(
+    tmp_path: Path, script: str, is_felt: bool
+) -> None:
+    verdict, fault = injected(tmp_path, script, LATER_POWER_LOSS, KILL)
+    assert (verdict, fault.took_effect) == ("valid" if is_felt else "unknown", is_felt)
+
+
+@pytest.mark.needs("fuse")
+@pytest.mark.nightly
+def test_a_power_loss_counts_for_a_node_that_wrote_before_its_restart(tmp_path: Path) -> None:
+    script = "[ -e started ] && exec $node\ntouch started\nexec $node writes SPLITBRAIN_DATA"
+    _, fault = injected(tmp_path, script, LATER_POWER_LOSS, KILL)
+    assert fault.took_effect
