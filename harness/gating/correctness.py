@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
+from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import FIRST, of_systems, remember
@@ -30,12 +30,10 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.execute_short_runs import ABORTED
 from harness.hunting.orchestration import open_runner
 from harness.hunting.preparation import prepare
-from harness.hunting.recipe import Generated
 from harness.hunting.scheduler import Bounds, Goal
 from harness.hunting.settings import open_settings
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning.random_settings import drawn_settings
-from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.inspection import record_blame, record_steps
@@ -162,23 +160,6 @@ def hunt(
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
     hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
     hunter.run(inquiry)
-    return hunter
-
-
-def retried(
-    inquiry: Inquiry, store: Store, hunter: ChangeHunter, failed: Sequence[tuple[RunSpec, str]]
-) -> ChangeHunter:
-    """Repeat runs that failed after ``hunter`` ended. Return their hunt if a failure is new, or else ``hunter``."""
-    for spec, sign in failed:
-        if hunter.origins.is_new(spec, sign):
-            again = ChangeHunter(
-                inquiry, store, base_is_complete=hunter.origins.base_is_complete, is_new=hunter.is_new
-            )
-            again.short.add(hunter.short)
-            again.short.add(ShortRuns(failures={sign: 1}, workloads={spec.workload: 1}))
-            again.scheduler.short_run_failed(Generated("mutation", spec), sign)
-            again.runner.run(1)
-            return again
     return hunter
 
 

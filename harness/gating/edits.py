@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from copy import copy
 from difflib import SequenceMatcher
 from functools import lru_cache
+from itertools import takewhile
+from operator import eq
 from typing import NamedTuple
 
 import msgspec
@@ -40,6 +42,8 @@ class Edit(msgspec.Struct, frozen=True):
     is_deleted: bool = False
     is_requirement: bool = False
     """whether the file asks for other libraries. Both versions use those that are installed"""
+    removed: tuple[tuple[int, int], ...] = ()
+    """the first line of each statement that only the old version has, and the line that has taken its place"""
 
     @property
     def statements(self) -> list[tuple[int, int]]:
@@ -59,17 +63,31 @@ def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
     found = []
     for name in dict.fromkeys((*new, *old)):
         was, now = old.get(name, []), new.get(name, [])
-        matcher = SequenceMatcher(None, [s.syntax for s in was], [s.syntax for s in now], autojunk=False)
         changed: list[Statement] = []
         gaps: list[Statement] = []
-        for action, _, _, start, stop in matcher.get_opcodes():
-            if action == "delete":
-                gaps += now[start : start + 1] or now[-1:]
-            elif action != "equal":
-                changed += now[start:stop]
+        removed: list[tuple[int, int]] = []
+        for gone, start, stop in _differences(was, now):
+            successors = now[start:stop] or now[start : start + 1] or now[-1:]
+            (changed if stop > start else gaps).extend(successors)
+            lines = [one.first for one in successors] or [1]
+            removed += ((one.first, lines[min(n, len(lines) - 1)]) for n, one in enumerate(gone))
         if changed or len(was) != len(now):
-            found.append(Edit(file, name, _lines(changed), _lines(gaps), name not in old, name not in new))
+            spans = _lines(changed), _lines(gaps)
+            found.append(Edit(file, name, *spans, name not in old, name not in new, removed=tuple(removed)))
     return found
+
+
+def _differences(was: list[Statement], now: list[Statement]) -> Iterator[tuple[list[Statement], int, int]]:
+    """Yield each run of statements that are gone, and the slice of ``now`` that replaces them.
+
+    The common beginning is set aside, or a new branch could be taken for an equal one before it.
+    """
+    old, new = [one.syntax for one in was], [one.syntax for one in now]
+    same = sum(1 for _ in takewhile(bool, map(eq, old, new)))
+    matcher = SequenceMatcher(None, old[same:], new[same:], autojunk=False)
+    for action, first, last, start, stop in matcher.get_opcodes():
+        if action != "equal":
+            yield was[same + first : same + last], same + start, same + stop
 
 
 def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
@@ -103,14 +121,21 @@ def _outline(source: bytes, file: str) -> list[tuple[str, Statement, ast.AST]]:
     return list(visit(ast.parse(source, file), "", ""))
 
 
-def _flattened(node: ast.AST, position: str) -> Iterator[Statement]:
-    """Yield a statement and those inside it. Each knows its ``position``, so a move to another block is a change."""
+def _flattened(node: ast.AST, position: str, keyword: str = "") -> Iterator[Statement]:
+    """Yield a statement and those inside it. Each knows its ``position``, so a move to another block is a change.
+
+    All branches of an ``if`` have one position, so that an inserted ``elif`` does not move the later ones.
+    """
     if is_docstring(node):
         return
-    yield _header(node, position)
+    yield _header(node, position + keyword)
     for block in BLOCKS:
-        for inner in getattr(node, block, ()):
-            yield from _flattened(inner, f"{position}{block}.")
+        match node, block:
+            case ast.If(orelse=[ast.If() as branch]), "orelse":
+                yield from _flattened(branch, position, "el")
+            case _:
+                for inner in getattr(node, block, ()):
+                    yield from _flattened(inner, f"{position}{block}.")
 
 
 def is_docstring(node: ast.AST) -> bool:

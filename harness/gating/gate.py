@@ -21,6 +21,7 @@ from harness.errors import UsageError
 from harness.gating import (
     acceptance,
     base_checks,
+    cases,
     correctness,
     deployment,
     isolation,
@@ -35,11 +36,10 @@ from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWE
 from harness.gating.edits import Edit
 from harness.gating.floor import FIRST_TURN_SHARE, Floor
 from harness.gating.mutation import selection
-from harness.gating.mutation.question import Mutations, wanted_s
-from harness.gating.reach import Reach
+from harness.gating.mutation.advice import has_invariants
+from harness.gating.reach import Compared, Reach, differing_runs
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
-from harness.gating.refactorings import simplifications, without_refactorings
 from harness.gating.shipment import Remote
 from harness.planning import versions
 from harness.planning.spec import RunSpec
@@ -137,8 +137,7 @@ class Gate:
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
         self._risky: dict[Edit, None] = {}
-        """the edits with new logic for the nodes"""
-        self._mutations = Mutations()
+        """the edits to the code of nodes"""
         self._reach = Reach(self.ref)
         self._copies: Copies | None = None
         self._has_bug = False
@@ -193,10 +192,7 @@ class Gate:
             answer = untested.answer(
                 changed, self._executed, required=self.require_tested, risky=[*self._risky]
             )
-            self._mutations.add_to(answer, is_reached=self._reach.is_reached)
-            if (runs := self._reach.rare_differences) is not None:
-                untested.add_barely_reached(answer, [*self._risky] if runs else self._doubtful(), runs)
-            self._reach.add_to(answer, [*self._risky])
+            self._reach.add_to(answer, self._executed)
         else:
             answer = skipped.not_simulated()
         if not has_real_nodes:
@@ -204,11 +200,6 @@ class Gate:
                 answer, [e for one in protocols for e in one.host_edits if e not in changed]
             )
         self._add(Section("", NOTICED, answer))
-
-    def _doubtful(self) -> list[Edit]:
-        """Return the edits that may differ from the base although no run did. Callers stand for new functions."""
-        edited = [edit for edit in self._risky if not edit.is_new]
-        return edited if self._mutations.has_shown_none else simplifications(self.change, edited)
 
     def _ask_about(self, protocol: Affected) -> None:
         if self._has_bug:
@@ -228,16 +219,12 @@ class Gate:
         files = self.change.files_of(versions.source_of(protocol.spec))
         with seldom_collecting():  # syntax trees have many objects, and no cycles
             of_nodes = selection.of_nodes(protocol.spec, protocol.edits)
-            risky = without_refactorings(self.change, of_nodes, files)
-            sites = surroundings.sites(
-                self.change, risky or of_nodes, files & selection.node_files(protocol.spec)
-            )
-        self._risky |= dict.fromkeys(risky)
-        targets = selection.of_change(protocol.spec, self.change, risky, has_base=not protocol.is_new)
-        targets = self._mutations.still_open(targets)
+            sites = surroundings.sites(self.change, of_nodes, files & selection.node_files(protocol.spec))
+            wanted = cases.of_change(self.change, of_nodes)
+        self._risky |= dict.fromkeys(of_nodes)
         checks = self._checks_of(protocol)
         own_share = 1 - BASE_CHECKS_SHARE if checks and checks.needs_runs else 1
-        with probing(statements, [target.mutant.trigger for target in targets]) as probes:
+        with probing(statements, [case.trigger for case in wanted if case.trigger]) as probes:
             probes.profile(sites)
             first_s = self.seconds * FIRST_TURN_SHARE * own_share
             inquiry = self._inquiry(protocol, CORRECT, first_s)
@@ -256,25 +243,22 @@ class Gate:
             hunt_s = max(first_s + until - time.monotonic(), least_s)
             hunt_s -= self._ask_about_checks(protocol, checks, hunt_s * BASE_CHECKS_SHARE)
             began = time.monotonic() - hunter.hunted_s
-            mutants_s = wanted_s(targets, self.jobs, hunt_s) if self._may_pass() else 0.0
             if self._may_pass():
-                inquiry = self._inquiry(protocol, CORRECT, hunt_s - first_s - mutants_s)
+                inquiry = self._inquiry(protocol, CORRECT, hunt_s - first_s)
                 hunter.resume(inquiry, self.floor)
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
         if hunter.new is None and not hunter.aborted and self._may_pass():
-            self._reach.add(protocol.name, inquiry, hunter, has_new_logic=bool(risky))
-        if mutants_s and not (hunter.new or hunter.aborted):
-            failed = self._mutations.hunt(
-                self._inquiry(protocol, NOTICED, mutants_s), hunter, targets, sightings
-            )
-            hunter = correctness.retried(inquiry, self.store, hunter, failed)
+            compared = Compared(protocol.name, of_nodes, wanted, differing_runs(inquiry, hunter))
+            self._reach.add(compared, sightings)
         self._has_bug = hunter.new is not None
         if not (self._has_bug or self._executed.issuperset(statements)):
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
         if not (self._has_bug or self._may_pass()):
             skipped.add_early_end(answer)
+        if not (self._has_bug or has_invariants(under_test(protocol.spec))):
+            skipped.add_no_invariants(answer)
         skipped.add_data_files(answer, protocol.data_files)
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))

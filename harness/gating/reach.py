@@ -1,19 +1,45 @@
-"""Says whether the simulated runs reached a change: whether they behaved differently from the base."""
+"""Decides from what the simulated runs have shown whether they exercised a change."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
-from harness.gating import timing
-from harness.gating.answers import Answer, Inquiry
+from harness.gating import timing, untested
+from harness.gating.answers import Answer, Finding, Inquiry, Place
+from harness.gating.cases import Case
 from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
+from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.edits import Edit
+from harness.sim.probes import Statement
+from harness.sim.triggers import Sightings, Trigger
 from nemeses.phrases import count, listing
 
 LINES_MAX = 3
-RARE_SHARE = 0.03
-"""a change that differs from the base in a smaller share of the runs needs a reviewer"""
+REMEDY = "Work through that case by hand, write a test for it, or bring it within reach with `small`."
+
+
+class Compared(NamedTuple):
+    """The comparison of one protocol with the base."""
+
+    protocol: str
+    edits: Sequence[Edit]
+    """those to the code of its nodes"""
+    cases: Sequence[Case]
+    differing: int | None
+    """how many runs differed; None if the base lacks the protocol, or uses something that the change edits"""
+
+
+def differing_runs(inquiry: Inquiry, hunter: ChangeHunter) -> int | None:
+    """Count the runs of a hunt that differed from the base. If few did, look for a difference in timing."""
+    if not hunter.origins.base_is_complete:
+        return None
+    differing = hunter.scheduler.differing
+    if differing >= DIFFERING_MIN:
+        return differing
+    retimed = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
+    return max(differing, retimed)
 
 
 class Reach:
@@ -21,55 +47,106 @@ class Reach:
 
     def __init__(self, ref: str) -> None:
         self._ref = ref
-        self._is_compared = False
-        self.is_reached = False
-        """whether a protocol's new logic made a difference in many of its runs"""
-        self._differing: dict[str, int] = {}
-        """protocol -> how many of its runs differed; a refactoring in which none did is left out"""
+        self._compared: list[Compared] = []
+        self._reached: set[Trigger] = set()
+        self._met: set[Trigger] = set()
 
-    def add(self, protocol: str, inquiry: Inquiry, hunter: ChangeHunter, *, has_new_logic: bool) -> None:
-        """Count the runs of a hunt that differed. If few did, look for a difference in timing."""
-        if not hunter.origins.base_is_complete:
-            return
-        self._is_compared = True
-        differing = hunter.scheduler.differing
-        is_common = differing >= max(DIFFERING_MIN, RARE_SHARE * hunter.scheduler.runs)
-        if not is_common:
-            retimed = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
-            differing, is_common = max(differing, retimed), retimed >= DIFFERING_MIN
-        self.is_reached |= is_common and has_new_logic
-        if has_new_logic or differing:
-            self._differing[protocol] = differing
+    def add(self, compared: Compared, sightings: Mapping[Trigger, Sightings]) -> None:
+        self._compared.append(compared)
+        self._reached.update(trigger for trigger, seen in sightings.items() if seen.is_reached)
+        self._met.update(trigger for trigger, seen in sightings.items() if seen.is_met)
 
-    @property
-    def rare_differences(self) -> int | None:
-        """How many runs differed from the base, if new logic was compared and these were few or none."""
-        return sum(self._differing.values()) if self._differing and not self.is_reached else None
-
-    def add_to(self, answer: Answer, risky: Sequence[Edit]) -> None:
-        """Make a pass weak if few runs reached the new logic, which is in the edits ``risky``."""
-        few = {name: runs for name, runs in self._differing.items() if runs < DIFFERING_MIN}
+    def add_to(self, answer: Answer, executed: Collection[Statement]) -> None:
+        """Complete an answer that lists the statements that never ran. Unless exercised, the pass is weak."""
+        doubtful = [one for one in self._compared if not self._is_exercised(one, executed)]
+        answer.findings[:0] = self._findings()
+        for one in doubtful:
+            if one.differing or not any(finding.warns for finding in answer.findings):
+                untested.add_barely_reached(answer, one.edits, one.differing or 0)
+        uncompared = [one for one in doubtful if one.differing is None]
+        few = [one for one in doubtful if one.differing is not None]
+        # The first reason is the one in the row and the verdict.
+        if uncompared:
+            answer.weak.insert(0, self._not_compared(uncompared, answer))
         if few:
-            most = max(few.values())
-            runs = f"only {count(most, 'compared run')}" if most else "no compared run"
-            which = f" of {listing([*few])}" if len(self._differing) > 1 else ""
-            answer.weak.insert(  # the first reason is the one in the row and the verdict
-                0,
-                f"{runs}{which} behaved differently from {self._ref}. If you meant to change behaviour, "
-                f"that was {'barely' if most else 'not'} tested; check {_lines(answer, risky)} by hand",
+            answer.weak.insert(0, self._few_differed(few, answer))
+        if self._compared and not doubtful:
+            self._say_exercised(answer)
+
+    def _is_exercised(self, compared: Compared, executed: Collection[Statement]) -> bool:
+        if compared.differing is None:
+            return False
+        if compared.differing:
+            return compared.differing >= DIFFERING_MIN
+        all_ran = all(statement in executed for statement in untested.statements(compared.edits))
+        return all_ran and all(case.trigger in self._met for case in compared.cases)
+
+    def _findings(self) -> list[Finding]:
+        """Return a warning for each line with an untested case. If runs differed, only its own conditions count."""
+        by_line: dict[Place, Case] = {}
+        for one in self._compared:
+            for case in one.cases:
+                if self._is_untested(case) and (case.is_own_condition or one.differing == 0):
+                    by_line.setdefault(case.place, case)
+        distinct: dict[tuple[str, str], Case] = {}
+        firsts: dict[str, Case] = {}
+        for case in by_line.values():
+            distinct.setdefault((case.function, case.lack), case)
+            firsts.setdefault(case.function, case)
+        # Each function gets its first warning before any gets a second.
+        ordered = list(dict.fromkeys([*firsts.values(), *distinct.values()]))
+        return [_warning(case) for case in ordered[:ANNOTATIONS_MAX]]
+
+    def _is_untested(self, case: Case) -> bool:
+        """A condition that was never evaluated needs no warning, because what precedes it has one."""
+        if case.trigger in self._met:
+            return False
+        return case.trigger is None or case.trigger.when == "executed" or case.trigger in self._reached
+
+    def _few_differed(self, few: Sequence[Compared], answer: Answer) -> str:
+        most = max(one.differing or 0 for one in few)
+        runs = f"only {count(most, 'compared run')}" if most else "no compared run"
+        return (
+            f"{runs}{self._of(few)} behaved differently from {self._ref}. If you meant to change behaviour, "
+            f"that was {'barely' if most else 'not'} tested; check {_lines(answer, few)} by hand"
+        )
+
+    def _not_compared(self, uncompared: Sequence[Compared], answer: Answer) -> str:
+        return (
+            f"the runs{self._of(uncompared)} could not be compared with {self._ref}. It lacks the protocol, or "
+            f"shares a changed library or file; merge that separately, or check {_lines(answer, uncompared)} by hand"
+        )
+
+    def _of(self, some: Sequence[Compared]) -> str:
+        return f" of {listing([one.protocol for one in some])}" if len(self._compared) > 1 else ""
+
+    def _say_exercised(self, answer: Answer) -> None:
+        if differing := sum(one.differing or 0 for one in self._compared):
+            answer.brief = (
+                f"At least {count(differing, 'run')} reached behaviour that differs from {self._ref}."
             )
-        elif self._differing:
-            runs = count(sum(self._differing.values()), "run")
-            answer.brief = f"At least {runs} reached behaviour that differs from {self._ref}."
-        elif self._is_compared:
-            answer.brief = "The edits only restate the nodes' logic."
+        elif any(one.edits for one in self._compared):
+            answer.brief = "Every changed statement ran, and its conditions took both values."
             answer.conclusion = f"Behaved like {self._ref} in all compared runs."
+        else:
+            answer.brief = "The change edits no code that the nodes run."
 
 
-def _lines(answer: Answer, risky: Sequence[Edit]) -> str:
+def _warning(case: Case) -> Finding:
+    consequence = ", so no run tested that case" if case.trigger else ""
+    return Finding(
+        text=f"Check {case.function or 'this line'} by hand: {case.lack}{consequence}.",
+        level="warning",
+        details=[REMEDY],
+        places=[case.place],
+    )
+
+
+def _lines(answer: Answer, compared: Sequence[Compared]) -> str:
     """Name the lines that have a warning, and then the first one of each other edit."""
     lines = [(place.file, place.first) for one in answer.findings if one.warns for place in one.places[:1]]
-    in_functions_first = sorted(risky, key=lambda edit: not edit.function)
+    edits = (edit for one in compared for edit in one.edits)
+    in_functions_first = sorted(edits, key=lambda edit: not edit.function)
     lines += [(edit.file, first) for edit in in_functions_first for first, _ in edit.statements[:1]]
     names = [f"{Path(file).name}:{line}" for file, line in dict.fromkeys(lines)]
     return listing(names, LINES_MAX) if names else "the change"

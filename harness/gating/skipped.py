@@ -48,6 +48,13 @@ def add_early_end(answer: Answer) -> None:
     answer.brief += text
 
 
+def add_no_invariants(answer: Answer) -> None:
+    """Say that a hunt could not notice a mistake that stays inside the nodes."""
+    text = " Without invariants, only harm to clients was checked."
+    answer.summary += text
+    answer.brief += text
+
+
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
     """Add a warning for each of these edits to code that only real nodes run."""
     for edit in dict.fromkeys(edits):

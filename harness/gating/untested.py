@@ -53,7 +53,7 @@ def answer(
 
 def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
     """Use the remaining annotations for the functions of a change that differed from the base in few ``runs``."""
-    few = f"only {count(runs, 'run')}" if runs else "its logic is new, but no run"
+    few = f"only {count(runs, 'run')}" if runs else "no run"
     marked = {(place.file, place.first) for finding in answer.findings for place in finding.places}
     for edit in risky:
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}

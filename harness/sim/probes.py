@@ -3,7 +3,7 @@
 A tracer would slow down every line of a protocol. Instead, each function with a chosen statement gets new code, with
 a call in front of that statement. Line numbers and behaviour stay the same. Workers learn of the statements from an
 environment variable, and all processes mark them in one file, so no run is missed. The same code reports the
-triggers of mutants (triggers.py), and the values that guide a hunt (value_profile.py).
+triggers (triggers.py), and the values that guide a hunt (value_profile.py).
 """
 
 from __future__ import annotations

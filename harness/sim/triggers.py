@@ -1,7 +1,8 @@
 """Records which runs meet a *trigger*: a condition that is false, say, or a comparison of equal values.
 
 A mutant can only differ from its original in a run that meets its trigger. So the runs of the original show which
-mutants need no run at all, and where to begin with the others. probes.py installs the code that this module rewrites.
+mutants need no run at all, and where to begin with the others. The gate learns from triggers which cases of a change
+its runs have covered. probes.py installs the code that this module rewrites.
 """
 
 from __future__ import annotations
@@ -10,9 +11,10 @@ import ast
 import mmap
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from operator import eq, gt, lt
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
@@ -27,8 +29,9 @@ RUNS_MAX = 30
 """how many short runs, and how many long ones, a process keeps for each trigger"""
 Span = tuple[int, int, int, int]
 """the line and column at which a node of the syntax begins, and those at which it ends"""
-When = Literal["executed", "evaluated", "true", "false", "equal"]
-"""The first is for a statement, and the last for the two sides of a comparison."""
+When = Literal["executed", "evaluated", "true", "false", "equal", "less", "greater"]
+"""The first is for a statement, and the ``RELATIONS`` for the sides of a comparison or the arguments of a call."""
+RELATIONS: dict[When, Callable[[Any, Any], Any]] = {"equal": eq, "less": lt, "greater": gt}
 
 
 class Trigger(NamedTuple):
@@ -97,7 +100,7 @@ class Triggers:
         left = self._lefts[number].pop()
         if number not in self._met:
             try:
-                is_met = bool(left == value)
+                is_met = bool(RELATIONS[self.all[number].when](left, value))
             except Exception:  # noqa: BLE001  as for an array
                 is_met = True
             self._mark(number, is_met=is_met)
@@ -152,14 +155,18 @@ class _Rewriter(ast.NodeTransformer):
         if not isinstance(node, ast.stmt | ast.expr):
             return node
         numbers = dict(self._by_span.get(span_of(node), {}))
-        executed, equal = numbers.pop("executed", None), numbers.pop("equal", None)
+        executed = numbers.pop("executed", None)
         if isinstance(node, ast.stmt):
             if executed is None:
                 return node
             return [ast.copy_location(ast.Expr(_call(node, "value", executed)), node), node]
-        if equal is not None and isinstance(node, ast.Compare):
-            node.left = _call(node, "left", equal, node.left)
-            node.comparators = [_call(node, "right", equal, *node.comparators)]
+        for number in [numbers.pop(when) for when in RELATIONS if when in numbers]:
+            if isinstance(node, ast.Compare):
+                node.left = _call(node, "left", number, node.left)
+                node.comparators = [_call(node, "right", number, *node.comparators)]
+            elif isinstance(node, ast.Call):
+                left, right = node.args
+                node.args = [_call(node, "left", number, left), _call(node, "right", number, right)]
         for number in numbers.values():
             node = _call(node, "value", number, node)
         return node

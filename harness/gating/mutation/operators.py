@@ -11,10 +11,11 @@ from pathlib import Path
 from tokenize import detect_encoding
 from typing import Literal, NamedTuple
 
+from harness.gating.conditions import conditions, in_order, parts, quoted
 from harness.gating.edits import Function
 from harness.sim.triggers import Trigger, When, span_of
 
-Kind = Literal["condition", "wait", "bound", "statement", "constant", "boundary", "negation"]
+Kind = Literal["condition", "wait", "bound", "statement", "boundary", "negation"]
 """The first four drop something. A negation comes last, because its failure says the least."""
 SHIFTED: dict[type[ast.cmpop], ast.cmpop] = {
     ast.Lt: ast.LtE(),
@@ -24,7 +25,6 @@ SHIFTED: dict[type[ast.cmpop], ast.cmpop] = {
 }
 WAITS = {"Send": (2, "after"), "Reply": (3, "after"), "Persist": (2, "sync")}
 """effect -> the position and name of the argument that makes it wait for the disk"""
-QUOTE_MAX = 80
 
 
 class Mutant(NamedTuple):
@@ -83,19 +83,14 @@ def functions(scope: ast.AST, prefix: str = "") -> Iterator[tuple[str, Function]
             yield from functions(node, f"{prefix}{node.name}." if isinstance(node, ast.ClassDef) else prefix)
 
 
-def quoted(code: str | ast.AST) -> str:
-    text = code if isinstance(code, str) else ast.unparse(code)
-    return f"`{text}`" if len(text) <= QUOTE_MAX else f"`{text[: QUOTE_MAX - 3]}...`"
-
-
 def _mistakes(function: Function) -> Iterator[_Mistake]:
-    nodes = [node for statement in function.body for node in _walk(statement)]
+    nodes = [node for statement in function.body for node in in_order(statement)]
     covered: set[ast.AST] = set()
     assigned = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)}
     for node in nodes:
-        for condition in _conditions(node, function):
+        for condition in conditions(node, function):
             if condition not in covered and not isinstance(condition, ast.Constant):
-                covered.update(_parts(condition))
+                covered.update(parts(condition))
                 yield from _of_condition(condition, is_loop=isinstance(node, ast.While))
         yield from _of_boundary(node)
         if isinstance(node, ast.Call):
@@ -106,53 +101,12 @@ def _mistakes(function: Function) -> Iterator[_Mistake]:
             assigned.add(node.id)
 
 
-def _walk(node: ast.AST) -> Iterator[ast.AST]:
-    """Yield nodes in the order of the source, except those that only check or describe, and patterns."""
-    if not isinstance(node, ast.Assert | ast.Raise | ast.JoinedStr | ast.pattern):
-        yield node
-        for child in ast.iter_child_nodes(node):
-            yield from _walk(child)
-
-
-def _conditions(node: ast.AST, function: Function) -> list[ast.expr]:
-    match node:
-        case ast.If(test=test) | ast.IfExp(test=test) | ast.While(test=test):
-            return [test]
-        case ast.match_case(guard=ast.expr() as guard):
-            return [guard]
-        case ast.comprehension(ifs=tests):
-            return tests
-        case ast.Return(value=ast.expr() as value) if getattr(function.returns, "id", "") == "bool":
-            return [value]
-    return [node] if isinstance(node, ast.expr) and _is_boolean(node) else []
-
-
-def _is_boolean(node: ast.expr) -> bool:
-    """Return whether an expression is evidently a condition, unlike ``given or default``."""
-    match node:
-        case ast.BoolOp(op=operator, values=values):
-            return isinstance(operator, ast.And) or any(map(_is_boolean, values))
-        case ast.Compare() | ast.UnaryOp(op=ast.Not()) | ast.Call(func=ast.Name(id="all" | "any")):
-            return True
-    return False
-
-
-def _parts(condition: ast.expr) -> Iterator[ast.expr]:
-    """Yield a condition, and those that it combines with ``and``, ``or`` and ``not``."""
-    yield condition
-    match condition:
-        case ast.BoolOp(values=values):
-            yield from (part for value in values for part in _parts(value))
-        case ast.UnaryOp(op=ast.Not(), operand=operand):
-            yield from _parts(operand)
-
-
 def _of_condition(condition: ast.expr, *, is_loop: bool) -> Iterator[_Mistake]:
     constants = [False] if is_loop else [True, False]
     if isinstance(condition, ast.BoolOp):  # its operands stand for the other constant
         constants = [one for one in constants if one == isinstance(condition.op, ast.Or)]
     yield from (_fixed(condition, value=value) for value in constants)
-    for part in _parts(condition):
+    for part in parts(condition):
         if isinstance(part, ast.BoolOp):
             yield from (_fixed(operand, value=isinstance(part.op, ast.And)) for operand in part.values)
     negated = f"not ({ast.unparse(condition)})"

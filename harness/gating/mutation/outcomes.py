@@ -16,8 +16,6 @@ ACTIONS_MAX = 3
 
 
 class State(IntEnum):
-    """If several protocols share a mutant, the greatest of its states counts."""
-
     UNREACHED = 1
     UNTRIGGERED = 2
     NO_DIFFERENCE = 3
@@ -37,8 +35,6 @@ SURVIVORS = {
 class Outcome(NamedTuple):
     state: State
     text: str
-    differs_in_replay: bool = False
-    """whether the mutant acted differently in a run that the unmutated code had made before"""
 
 
 def outcome_of(mutant: Mutant, seen: Sightings, search: Search | None) -> Outcome:
@@ -58,7 +54,7 @@ def outcome_of(mutant: Mutant, seen: Sightings, search: Search | None) -> Outcom
     survived = f"survived {count(search.runs, 'run')}"
     if actions := ", ".join([*search.differences()][:ACTIONS_MAX]):
         text = f"{survived}, although it acted differently in at least {search.corpus.differing} ({actions})"
-        return Outcome(State.DIFFERED, text, search.differs_in_replay)
+        return Outcome(State.DIFFERED, text)
     return Outcome(State.NO_DIFFERENCE, f"{survived}, and sent and stored the same")
 
 

@@ -1,12 +1,7 @@
-"""Divides the time among the hunts of mutants.
-
-Most mutants fail in their first runs. So all get a short slice, and the survivors get further ones in turn.
-"""
+"""Divides the hunts of mutants among workers, in slices of CPU time."""
 
 from __future__ import annotations
 
-import math
-import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -23,7 +18,7 @@ from harness.gating.mutation.selection import Target
 from harness.gating.mutation.worker import Worker
 from harness.hunting.space import SearchSpace
 from harness.planning.spec import RunSpec
-from harness.planning.versions import former_file, root_of, source_of
+from harness.planning.versions import root_of, source_of
 from harness.sim.triggers import Sightings, Trigger, Witness
 
 SLICE_S = 0.75
@@ -46,7 +41,6 @@ class MutantHunts:
     seed: int
     cpu_s: float
     """the limit for each mutant"""
-    until: float = math.inf
     on_outcome: Callable[[Target, Outcome], None] = lambda *_: None
     """is told of each hunt that ends"""
     unmutated_failures: list[tuple[RunSpec, str]] = field(default_factory=list)
@@ -60,7 +54,7 @@ class MutantHunts:
 
         def work(worker: Worker) -> None:
             with closing(worker):
-                while time.monotonic() < worker.until:
+                while not worker.is_stopped:
                     try:
                         target, search = waiting.popleft()
                     except IndexError:
@@ -69,18 +63,16 @@ class MutantHunts:
                     outcomes[target] = self._outcome(target, search)
                     if search.is_over or search.cpu_s >= self.cpu_s:
                         self.on_outcome(target, outcomes[target])
-                    elif not search.is_tried or self.until == math.inf:
-                        waiting.appendleft((target, search))
                     else:
-                        waiting.append((target, search))
+                        waiting.appendleft((target, search))
 
-        workers = [Worker(self.until) for _ in range(jobs)]
+        workers = [Worker() for _ in range(jobs)]
         with TemporaryDirectory(prefix="splitbrain-mutants-") as scratch, ThreadPoolExecutor(jobs) as threads:
             try:
                 list(threads.map(work, workers))
             finally:  # as after Ctrl-C
                 for worker in workers:
-                    worker.until = 0.0
+                    worker.is_stopped = True
         return outcomes
 
     def _outcome(self, target: Target, search: Search | None) -> Outcome:
@@ -98,13 +90,11 @@ class MutantHunts:
 
     def _begun(self, target: Target, scratch: str) -> Search:
         root = root_of(source_of(self.space.base))
-        original, tree = target.base or root, Path(mkdtemp(dir=scratch), "tree").resolve()
-        entries = (former_file(root, original, file) for file in entry_files(self.space.base))
-        files = {file: file.read_bytes() for file in entries}
-        mirror(original, tree, files | {Path(target.mutant.trigger.file): target.mutant.source()})
+        tree = Path(mkdtemp(dir=scratch), "tree").resolve()
+        files = {file: file.read_bytes() for file in entry_files(self.space.base)}
+        mirror(root, tree, files | {Path(target.mutant.trigger.file): target.mutant.source()})
         replays = _replays(self.sightings[target.mutant.trigger].witnesses)
-        seed, is_of_base = self.seed + SEED_OFFSET, target.base is not None
-        return Search(self.space, str(tree), str(original), is_of_base, replays, seed, set(self.failures))
+        return Search(self.space, str(tree), str(root), replays, self.seed + SEED_OFFSET, set(self.failures))
 
 
 def _replays(witnesses: Sequence[Witness]) -> list[RunSpec]:

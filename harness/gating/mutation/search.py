@@ -40,14 +40,13 @@ USELESS_RUNS = 30
 
 @dataclass
 class Search:
-    """The state of one mutant's hunt, which goes back and forth between the gate and its workers."""
+    """The state of one mutant's hunt, which goes back and forth between the command and its workers."""
 
     space: SearchSpace
     version: str
     """the directory with the mutant"""
     original: str
     """the directory with the same code unmutated"""
-    is_of_base: bool
     replays: list[RunSpec]
     seed: int
     ignored: set[str]
@@ -58,7 +57,6 @@ class Search:
     conclusive: int = 0
     """how many of the ``new_runs`` were conclusive"""
     cpu_s: float = 0.0
-    differs_in_replay: bool = False
     noticed: str = ""
     """the failure that the mutant has caused"""
     error: str = ""
@@ -123,7 +121,6 @@ class Search:
                 unmutated.results()
             self.noticed = "a run hangs" if isinstance(e, SpentError) else f"a run raises {type(e).__name__}"
             return
-        self.differs_in_replay |= watch.differs
         if found:
             self._check(spec, found[0])
             return
@@ -148,8 +145,6 @@ class Search:
         shown = signs_of(unmutated)
         if shown:
             self.unmutated_failures.append((unmutated, shown[0]))
-        if self.is_of_base:
-            shown = signs_of(replace(spec, version=self.original))
         self.ignored.update(shown)
         if sign not in shown:
             self.noticed = sign

@@ -6,7 +6,6 @@ The limits are enforced from outside, because a mutant may swallow any exception
 from __future__ import annotations
 
 import os
-import time
 from contextlib import suppress
 
 import psutil
@@ -24,19 +23,19 @@ SLICES_MAX = 40
 
 
 class Worker:
-    """One process at a time, which works until the ``time.monotonic`` value ``until``. Call ``close`` afterwards."""
+    """One process at a time, which works until it ``is_stopped``. Call ``close`` afterwards."""
 
-    def __init__(self, until: float) -> None:
-        self.until = until
+    def __init__(self) -> None:
+        self.is_stopped = False
         self._process: RunProcess | None = None
         self._slices = 0
 
     def advanced(self, search: Search, cpu_s: float, hang_s: float) -> Search:
-        """Return ``search.advanced(cpu_s)``, or ``search`` itself if the time runs out.
+        """Return ``search.advanced(cpu_s)``, or ``search`` itself if the worker is stopped.
 
         A mutant that takes ``hang_s`` more counts as noticed, because the gate passes no change that hangs.
         """
-        if time.monotonic() >= self.until:
+        if self.is_stopped:
             return search
         process, usage = self._ready()
         cpu_max_s = _cpu_s(usage) + cpu_s - search.cpu_s + hang_s
@@ -48,7 +47,7 @@ class Worker:
                     search.noticed = "a run hangs"
                 elif usage.memory_info().rss > memory_max:
                     search.noticed = "a run exhausts memory"
-                if search.noticed or time.monotonic() >= self.until:
+                if search.noticed or self.is_stopped:
                     usage.kill()
 
         try:
@@ -56,7 +55,7 @@ class Worker:
                 return process.call(search.advanced, cpu_s)
         except DiedError:
             self.close()
-        if not search.noticed and time.monotonic() < self.until:
+        if not search.noticed and not self.is_stopped:
             search.error = "its process died"
         return search
 

@@ -14,15 +14,14 @@ import pytest
 from harness.cli.init_templates import PROTOCOL
 from harness.gating import correctness, deployment, performance, timing
 from harness.gating.answers import Answer, Finding, Place
-from harness.gating.mutation import selection
 from harness.hunting.scheduler import Bounds
 from harness.planning import requirements
 from splitbrain_loader.names import ROOT
 
 CORRECT = PROTOCOL.replace("sync=False", "sync=True")
 REFACTORED = CORRECT.replace("self.writes += 1", "self.writes = self.writes + 1")
-REWRITTEN = CORRECT.replace("in recovered:", "in list(recovered):")
-"""behaves the same, but is no refactoring that the gate recognizes"""
+REWRITTEN = CORRECT.replace("sync=True", "sync=self.writes < 100_000")
+"""behaves the same in every run, because none writes that much"""
 
 
 def git(directory, *arguments):
@@ -91,7 +90,6 @@ def only_the_hunt(monkeypatch):
     """Skip the other questions, and end the hunt after a number of runs, however long they take."""
     for question in (deployment, performance):
         monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
-    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
     end_hunts_after(monkeypatch, 70)
     monkeypatch.setattr(correctness, "RUNS_MIN", 10)
     monkeypatch.setattr(timing, "PAIRS_PER_DIFFERENCE", 2)
@@ -112,7 +110,6 @@ def slowdown(monkeypatch):
 
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
-    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
     hunter = Mock(scheduler=Mock(differing=0, runs=0), new=None, hunted_s=0)
     monkeypatch.setattr(correctness, "hunt", lambda *_, **__: hunter)
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))

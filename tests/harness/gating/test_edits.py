@@ -55,6 +55,33 @@ def test_a_deletion_is_located_at_the_next_statement():
     assert (edit.changed, edit.gaps) == ((), ((7, 7),))
 
 
+CHAIN = """\
+def step(n):
+    if n == 1:
+        a()
+    elif n == 2:
+        b()
+    elif n == 3:
+        c()
+    else:
+        d()
+"""
+
+
+@pytest.mark.parametrize("body", ["e()", "a()", "b()"])
+@pytest.mark.parametrize("line", [4, 6, 8])
+def test_an_inserted_elif_changes_no_other_branch(line, body):
+    lines = CHAIN.splitlines(keepends=True)
+    lines.insert(line - 1, f"    elif n == 0:\n        {body}\n")
+    [edit] = edits("core.py", CHAIN.encode(), "".join(lines).encode())
+    assert (edit.statements, edit.removed) == ([(line, line), (line + 1, line + 1)], ())
+
+
+def test_an_elif_that_becomes_an_if_has_changed():
+    [edit] = edits("core.py", CHAIN.encode(), CHAIN.replace("elif n == 3", "if n == 3").encode())
+    assert edit.changed == edit.removed == ((6, 6),)
+
+
 def test_constants_and_renamed_functions_are_changes():
     changed = found(BEFORE.replace("3", "4").replace("step", "advance"))
     assert changed[TOP_LEVEL].changed == ((1, 1),)

@@ -14,7 +14,6 @@ import msgspec
 import pytest
 
 from harness.gating.change import Change
-from harness.gating.refactorings import simplifications
 from harness.gating.surroundings import sites
 from harness.hunting.corpus import Corpus, Feature, Kind, Lead, Origin
 from harness.hunting.execute_short_runs import batch
@@ -158,20 +157,6 @@ def test_a_hunt_follows_a_state_that_differs_without_any_effect(tmp_path):
     assert list(made.corpus.features[Kind.STATE]) == ["replayed"]
     assert made.totals.recipes["focused"]
     assert (made.differing, made.failed) == (set(), [])
-
-
-@pytest.mark.parametrize(
-    ("new", "count"),
-    [
-        ("node.waiting:", 1),
-        ("m.term <= node.term and node.waiting:", 1),
-        ("not (m.term != node.term or not node.waiting):", 0),
-        ("m.term in node.open_terms:", 0),
-    ],
-)
-def test_less_of_the_same_logic_is_a_simplification(tmp_path, new, count):
-    after = SOURCE.replace("m.term == node.term and node.waiting:", new)
-    assert len(simplifications(*changed(tmp_path, SOURCE, after)[:2])) == count
 
 
 @pytest.mark.needs("git")

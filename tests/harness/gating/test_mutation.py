@@ -1,31 +1,27 @@
-"""Mutants: how they are derived and hunted, and what the gate and ``splitbrain mutate`` say of them."""
+"""Mutants: how they are derived and hunted, and what ``splitbrain mutate`` says of them."""
 
 from __future__ import annotations
 
-import json
 import runpy
-import shutil
-import time
 
 import msgspec
 import pytest
 
 from harness.campaigns.hunt_coverage import ShortRuns
-from harness.gating import correctness, reports
-from harness.gating.answers import Answer, Finding, Place
-from harness.gating.change import Change
-from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
-from harness.gating.mutation import question, scheduling, search, selection, worker
+from harness.gating import reports
+from harness.gating.answers import Place
+from harness.gating.decision import Decision
+from harness.gating.mutation import scheduling, search, worker
 from harness.gating.mutation.operators import mutants_of
-from harness.gating.mutation.outcomes import Outcome, State
-from harness.gating.mutation.selection import Target, of_change, of_protocol
+from harness.gating.mutation.outcomes import State
+from harness.gating.mutation.selection import Target, of_protocol
 from harness.gating.mutation.survey import shuffled
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from harness.sim.probes import probing
 from harness.sim.triggers import Sightings
 from tests.command_line import refused
-from tests.harness.gating.projects import CORRECT, end_hunts_after, only_the_hunt, project  # noqa: F401
+from tests.harness.gating.projects import CORRECT
 from tests.text import mentions
 
 SOURCE = """
@@ -50,10 +46,6 @@ def Persist(token, records, sync=True):
 """
 COUNT = "        self.writes += 1\n"
 GUARD = "        if msg_id < -5:\n            return [], {}\n"
-
-
-def line_of(source, text):
-    return source[: source.index(text)].count("\n") + 1
 
 
 @pytest.mark.nightly
@@ -86,82 +78,6 @@ def test_a_mutant_differs_only_where_its_trigger_is_met(tmp_path, header):
     assert [one.replacement for one in mutants if one not in differing] == ["a + 1"]
 
 
-def targets_of(tmp_path, before, after):
-    for name, source in (("old", before), ("new", after)):
-        (tmp_path / name).mkdir()
-        (tmp_path / name / "protocol.py").write_text(source)
-    file, change = tmp_path / "new/protocol.py", Change(tmp_path / "new", tmp_path / "old")
-    spec = RunSpec(system=str(file))
-    return of_change(spec, change, selection.of_nodes(spec, change.edits([file])), has_base=True)
-
-
-def test_a_removed_guard_is_mutated_in_the_base_and_shown_at_the_gap(tmp_path):
-    targets = targets_of(tmp_path, CORRECT.replace(COUNT, GUARD + COUNT), CORRECT)
-    found = {(one.mutant.original, one.base, one.place.first) for one in targets}
-    assert found == {("msg_id < -5", tmp_path / "old", line_of(CORRECT, COUNT))}
-
-
-@pytest.mark.parametrize(("limit", "is_removed"), [("-5", False), ("-6", True)])
-def test_a_guard_that_is_only_renamed_is_not_removed(tmp_path, limit, is_removed):
-    before = CORRECT.replace(COUNT, GUARD.replace("msg_id <", "self.writes <") + COUNT)
-    targets = targets_of(tmp_path, before, before.replace(".writes", ".stored").replace("-5", limit))
-    assert any(one.base for one in targets) == is_removed
-
-
-def test_only_the_removed_part_of_a_condition_is_mutated_in_the_base(tmp_path):
-    targets = targets_of(tmp_path, CORRECT.replace("is_read(body):", "is_read(body) or not body:"), CORRECT)
-    assert [(one.mutant.original, one.mutant.trigger.when) for one in targets if one.base] == [
-        ("not body", "true")
-    ]
-
-
-def test_a_moved_guard_is_mutated_at_its_new_place(tmp_path):
-    targets = targets_of(
-        tmp_path, CORRECT.replace(COUNT, GUARD + COUNT), CORRECT.replace(COUNT, COUNT + GUARD)
-    )
-    assert {(one.mutant.original, one.base) for one in targets} == {
-        ("msg_id < -5", None),
-        (COUNT.strip(), None),
-    }
-
-
-def warnings_of(targets, state, is_reached=False):
-    mutations, answer = question.Mutations(), Answer(summary="")
-    mutations.outcomes = dict.fromkeys(targets, Outcome(state, ""))
-    mutations.add_to(answer, is_reached=is_reached)
-    return [finding for finding in answer.findings if finding.warns]
-
-
-@pytest.mark.parametrize(("value", "further"), [(20, 80), (8, 2)])
-def test_a_changed_constant_is_moved_further(tmp_path, value, further):
-    source = CORRECT.replace("writes += 1", "writes += STEP") + "STEP = 3 * 10\nUNUSED = 3 * 10\n"
-    [target] = targets_of(tmp_path, source, source.replace("3 * 10", f"3 * {value}"))
-    assert f"STEP = 3 * ({further})" in target.mutant.source().decode()
-    assert warnings_of([target], State.NO_DIFFERENCE)
-    assert not warnings_of([target], State.DIFFERED)
-
-
-@pytest.mark.parametrize(("condition", "warnings"), [("msg_id <= -5", 1), ("int(msg_id) < -5", 0)])
-def test_a_shifted_boundary_that_no_run_met_gets_a_warning(tmp_path, condition, warnings):
-    source = CORRECT.replace(COUNT, GUARD + COUNT)
-    targets = targets_of(tmp_path, source, source.replace("msg_id < -5", condition))
-    shifts = [one for one in targets if one.mutant.kind == "boundary"]
-    assert len(warnings_of(shifts, State.UNTRIGGERED)) == warnings
-
-
-@pytest.mark.parametrize(("after", "warnings"), [("", 1), ("; self.seen = set()", 0)])
-def test_a_reset_that_was_lost_beside_another_edit_gets_a_warning(tmp_path, after, warnings):
-    before = CORRECT.replace(COUNT, f"{COUNT}        self.seen.clear()\n")
-    targets = targets_of(tmp_path, before, CORRECT.replace("writes += 1", f"writes += 0 + 1{after}"))
-    assert len(warnings_of(targets, State.NO_DIFFERENCE)) == warnings
-    assert len(warnings_of(targets, State.NO_DIFFERENCE, is_reached=True)) == warnings
-
-
-def test_an_invariant_is_not_mutated(tmp_path):
-    checked = "def few(cores):\n    return len(cores) < 99\n\n\nSYSTEM = System(invariants=(few,),"
-    assert targets_of(tmp_path, CORRECT, CORRECT.replace("SYSTEM = System(", checked)) == []
-
-
 @pytest.mark.nightly
 @pytest.mark.needs("git")
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
@@ -174,16 +90,14 @@ def test_our_protocols_are_mutated_without_their_checks_and_planted_bugs(system)
         compile(target.mutant.source(), target.place.file, "exec")
 
 
-def hunted(tmp_path, replacements, **limits):
+def hunted(tmp_path, replacements):
     """Return the outcomes of mutants that have these statements in place of ``COUNT``."""
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutant = next(one for one in mutants_of(file) if one.original == COUNT.strip())
     targets = [Target(mutant._replace(replacement=text), Place(str(file), 1, 1)) for text in replacements]
     space, seen = search_space(RunSpec(system=str(file))), {mutant.trigger: Sightings(True, True)}
-    return list(
-        scheduling.MutantHunts(space, ShortRuns(), set(), seen, 1, 0.5, **limits).run(targets, 1).values()
-    )
+    return list(scheduling.MutantHunts(space, ShortRuns(), set(), seen, 1, 0.5).run(targets, 1).values())
 
 
 @pytest.mark.nightly
@@ -217,74 +131,8 @@ def test_an_error_in_a_replay_counts_only_if_the_mutant_causes_it(tmp_path, monk
     monkeypatch.setattr(search, "make_plan", planned)
     spec = RunSpec(system=str(tmp_path / "work/protocol.py"), time_limit=1)
     versions = str(tmp_path / "mutant"), str(tmp_path / "original")
-    hunt = search.Search(search_space(spec), *versions, False, [spec], 1, set()).advanced(1)
+    hunt = search.Search(search_space(spec), *versions, [spec], 1, set()).advanced(1)
     assert bool(hunt.error) == ("original" in broken) != bool(hunt.noticed)
-
-
-@pytest.mark.needs("git")
-@pytest.mark.parametrize("left_s", [0, pytest.param(3, marks=pytest.mark.nightly)])
-def test_a_mutant_without_time_is_not_tried(tmp_path, left_s):
-    [outcome] = hunted(tmp_path, ["sum(range(10**12))"], until=time.monotonic() + left_s)
-    assert outcome.state == State.NOT_TRIED
-
-
-def answered(tmp_path, outcome, *, change_differs=True, is_reached=False, has_invariants=True):
-    file = tmp_path / "protocol.py"
-    file.write_text(CORRECT)
-    mutations, answer = question.Mutations(), Answer(summary="")
-    mutations.outcomes = {
-        Target(one, Place(str(file), one.line, one.line)): outcome for one in mutants_of(file)
-    }
-    mutations.change_differs = change_differs
-    mutations.with_invariants.update(mutations.outcomes if has_invariants else ())
-    mutations.add_to(answer, is_reached=is_reached)
-    return answer
-
-
-def test_survivors_only_warn_and_mark_few_lines(tmp_path):
-    answer = answered(tmp_path, Outcome(State.DIFFERED, ""))
-    assert (answer.verdict, len(answer.findings)) == ("valid", ANNOTATIONS_MAX)
-    answer.findings.append(Finding(text="never ran", level="warning", places=[Place("other.py", 1, 1)]))
-    decision = Decision(
-        ref="", base="", head="", is_dirty=False, command="", sections=[Section("", NOTICED, answer)]
-    )
-    assert len(list(reports.github_annotations(decision))) == ANNOTATIONS_MAX
-
-
-@pytest.mark.parametrize(
-    ("state", "is_reached", "level"),
-    [
-        (State.DIFFERED, True, "note"),
-        (State.DIFFERED, False, "warning"),
-        (State.UNTRIGGERED, True, "warning"),
-    ],
-)
-def test_a_survivor_that_differed_is_a_note_if_many_runs_reached_the_change(
-    tmp_path, state, is_reached, level
-):
-    assert {one.level for one in answered(tmp_path, Outcome(state, ""), is_reached=is_reached).findings} == {
-        level
-    }
-
-
-def test_a_survivor_that_differed_warns_if_the_protocol_has_no_invariants(tmp_path):
-    answer = answered(tmp_path, Outcome(State.DIFFERED, ""), is_reached=True, has_invariants=False)
-    assert {one.level for one in answer.findings} == {"warning"}
-
-
-def test_a_refactoring_gets_no_warning_for_a_mistake_that_the_base_would_have_shown(tmp_path):
-    assert not answered(tmp_path, Outcome(State.DIFFERED, "", True), change_differs=False).findings
-    assert answered(tmp_path, Outcome(State.DIFFERED, "", False), change_differs=False).findings
-
-
-@pytest.mark.parametrize("state", State)
-def test_a_survivor_warns_only_if_it_gives_a_line_to_check(tmp_path, state):
-    answer = answered(tmp_path, Outcome(state, ""))
-    is_doubtful = state in (State.UNTRIGGERED, State.NOT_TRIED, State.DIFFERED)
-    assert Section("", NOTICED, answer).word == ("warning" if is_doubtful else "passed")
-    assert bool(answer.weak) == (state == State.NOT_TRIED)
-    reached = answered(tmp_path, Outcome(state, ""), is_reached=True)
-    assert Section("", NOTICED, reached).word == ("warning" if state == State.UNTRIGGERED else "passed")
 
 
 def test_a_gate_that_was_stored_before_mutants_still_opens(tmp_path):
@@ -294,49 +142,6 @@ def test_a_gate_that_was_stored_before_mutants_still_opens(tmp_path):
     assert decision.sections[0].word == "passed"
     assert "All ran." in reports.write(decision, tmp_path).read_text()
     assert section["question"] in reports.junit(decision)
-
-
-@pytest.fixture
-def gated(project, only_the_hunt, monkeypatch):  # noqa: F811, ARG001
-    """A project whose gate limits mutants by CPU time alone."""
-    monkeypatch.setattr(selection, "of_change", of_change)
-    monkeypatch.setattr(question, "USUAL_S", 300.0)
-    end_hunts_after(monkeypatch, 25)
-    return project
-
-
-@pytest.mark.nightly
-@pytest.mark.needs("git")
-def test_the_gate_points_at_guards_that_never_rejected_anything(gated):
-    gated.commit(CORRECT.replace(COUNT, GUARD + COUNT))
-    source = CORRECT.replace("if refusal", "_ = 1 / 0 if client == 'nobody' else 0\n        if refusal")
-    gated.edit(source)
-    called = gated.gate("--minutes=30", "--require-tested")
-    assert called.code == 0, called
-    assert "noticed 3 of 5" in gated.result("report.html")
-    removed, added = gated.findings()
-    assert mentions(removed["text"], "removes", "msg_id < -5")
-    assert removed["places"][0]["first"] == line_of(source, COUNT)
-    assert mentions(added["text"], "nobody", "never true")
-    assert added["places"][0]["first"] == line_of(source, "nobody")
-    assert len(json.loads(gated.result("gate.json"))["sections"][-1]["answer"]["table"]) == 1 + 5
-
-
-@pytest.mark.nightly
-@pytest.mark.needs("git")
-def test_a_run_that_shows_a_removed_wait_to_be_needed_stops_the_change(gated, monkeypatch):
-    end_hunts_after(monkeypatch, 1)
-    monkeypatch.setattr(correctness, "RUNS_MIN", 1)
-    gated.edit(CORRECT.replace("sync=True", "sync=False"))
-    for seed in range(2, 20):
-        called = gated.gate("--minutes=30", f"--seed={seed}", "--verbose")
-        if "primary: Exercised?" in called.out:
-            break
-        shutil.rmtree(gated.root / "store")  # with its known failure
-    else:
-        pytest.fail("the hunt must miss the bug")
-    assert called.code == 1, called
-    assert gated.findings()[0]["functions"] == ["Member.serve"]
 
 
 @pytest.mark.nightly

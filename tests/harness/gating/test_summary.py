@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
@@ -11,7 +10,6 @@ from benchmarks.detection.gate import amber_rows
 from harness.gating import deployment, reports, skipped, terminal, timing
 from harness.gating.answers import Answer, Finding, Place, joined, numbered_lines
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
-from harness.gating.reach import Reach
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
@@ -58,7 +56,7 @@ def printed(decision):
 @pytest.mark.needs("git")
 @pytest.mark.usefixtures("only_the_hunt")
 @pytest.mark.parametrize(("name", "amber"), [("passed", []), ("weak", ["Exercised"])])
-def test_without_a_difference_only_a_recognized_refactoring_is_green(project, monkeypatch, name, amber):
+def test_without_a_difference_only_a_covered_change_is_green(project, monkeypatch, name, amber):
     end_hunts_after(monkeypatch, 20)
     monkeypatch.setattr(SimulatedScheduler, "cpu_share", 1.0)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Checked."))
@@ -125,30 +123,6 @@ def test_the_next_command_follows_the_advice(tmp_path, reason, flags):
     assert f"` gate {flags} `" in reports.markdown(decision)
     assert f">gate {flags}<" in reports.html(decision, tmp_path)
     assert printed(decision).endswith(f"next: gate {flags}\n") == ("--" in reason)
-
-
-@pytest.mark.parametrize(
-    ("differing", "has_new_logic", "is_weak"),
-    [([10], True, False), ([9], True, True), ([0], False, False), ([1], False, True), ([99, 0], True, True)],
-)
-def test_every_protocol_must_reach_the_change(monkeypatch, differing, has_new_logic, is_weak):
-    monkeypatch.setattr(timing, "retimed_runs", lambda *_: 0)
-    reach, answer = Reach("main"), Answer(summary="")
-    for number, runs in enumerate(differing):
-        hunter = Mock(scheduler=Mock(differing=runs, runs=100))
-        reach.add(str(number), Mock(), hunter, has_new_logic=has_new_logic)
-    reach.add_to(answer, [])
-    assert bool(answer.weak) == is_weak
-
-
-@pytest.mark.parametrize(
-    ("differing", "retimed", "rare"), [(30, 0, None), (29, 9, 29), (0, 10, None), (3, 10, None), (0, 0, 0)]
-)
-def test_many_differences_in_actions_or_in_timing_reach_a_change(monkeypatch, differing, retimed, rare):
-    monkeypatch.setattr(timing, "retimed_runs", lambda *_: retimed)
-    reach = Reach("main")
-    reach.add("kv", Mock(), Mock(scheduler=Mock(differing=differing, runs=1000)), has_new_logic=True)
-    assert (reach.rare_differences, reach.is_reached) == (rare, rare is None)
 
 
 def test_adjacent_lines_keep_their_indentation(tmp_path):

@@ -1,0 +1,214 @@
+"""When the runs have exercised a change: by differing from the base, or by covering all its cases."""
+
+from __future__ import annotations
+
+import json
+import runpy
+from unittest.mock import Mock
+
+import pytest
+
+from harness.gating import cases, timing, untested
+from harness.gating.change import Change
+from harness.gating.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
+from harness.gating.reach import Compared, Reach, differing_runs
+from harness.sim.probes import probing
+from tests.harness.gating import projects
+from tests.harness.gating.projects import REWRITTEN, end_hunts_after, only_the_hunt, project
+from tests.text import mentions
+
+__all__ = ["only_the_hunt", "project"]  # fixtures
+
+
+def module(body, top=""):
+    """Return a module with a function ``step(n)``, whose lines are separated by ``|``."""
+    return f"{top}\ndef step(n):\n" + "".join(f"    {line}\n" for line in body.split("|"))
+
+
+@pytest.fixture
+def observed(tmp_path):
+    """Call both versions of ``step`` with each input, and return the gate's answer."""
+
+    def observe(before, after, inputs, differing=(0,)):
+        files = [tmp_path / "old/core.py", tmp_path / "new/core.py"]
+        for file, source in zip(files, (before, after), strict=True):
+            file.parent.mkdir(exist_ok=True)
+            file.write_text(source)
+        change = Change(tmp_path / "new", tmp_path / "old")
+        edits = change.edits(files[1:])
+        wanted = cases.of_change(change, edits)
+        steps = [runpy.run_path(str(file))["step"] for file in files]
+        with probing(untested.statements(edits), [one.trigger for one in wanted if one.trigger]) as probes:
+            probes.attach()
+            for n in inputs:
+                for step in steps:
+                    step(n)
+            executed, sightings = probes.executed(), probes.triggers.sightings()
+        reach, answer = Reach("main"), untested.answer(edits, executed, required=False)
+        for number, runs in enumerate(differing):
+            reach.add(Compared(f"protocol{number}", edits, wanted, runs), sightings)
+        reach.add_to(answer, executed)
+        return answer
+
+    return observe
+
+
+def word(answer):
+    return "weak" if answer.weak else Section("", NOTICED, answer).word
+
+
+GAPS = {
+    "statement": ("if n > 5:|    n = -n|return n", "if n > 5:|    n = 0 - n|return n", [1], 6, "never"),
+    "around": ("if n < 5:|    n = -n|return n", "if n < 5:|    n = 0 - n|return n", [1], 6, "never false"),
+    "inlined": (
+        "m = abs(n)|if n < 5:|    print(m)",
+        "if n < 5:|    print(abs(n))",
+        [1],
+        6,
+        "`n < 5` was never false",
+    ),
+    "operand": ("return n < 5", "return n < 5 and n != 0", [1, 6], 0, "never false"),
+    "removed guard": ("if n == 0:|    return 0|return n", "return n", [1], 0, "`n == 0` was never true"),
+    "moved past a guard": (
+        "m = abs(n)|if n == 0:|    return|print(m)",
+        "if n == 0:|    return|print(abs(n))",
+        [1],
+        0,
+        "never true",
+    ),
+    "swapped with a guard": (
+        "if n == 0:|    return|print(n)",
+        "print(n)|if n == 0:|    return",
+        [1],
+        0,
+        "never true",
+    ),
+    "removed operand": ("return n == 1 or n == 0", "return n == 1", [1, 2], 0, "`n == 0` was never true"),
+    "removed cleanup": (
+        "try:|    1 / n|except Exception:|    n = 0|    print()",
+        "try:|    1 / n|except Exception:|    print()",
+        [1],
+        0,
+        "never ran",
+    ),
+    "boundary": ("return n < 5", "return n <= 5", [4, 6], 5, "never equal"),
+    "cap": ("return min(n, 1)", "return n", [0], 2, "never above"),
+    "default": ("return n", "return n or None", [1], 0, "`n` was never false"),
+    "filter": ("return [n]", "return [m for m in [n] if m]", [1], 0, "`m` was never false"),
+    "guard of a case": (
+        "match n:|    case _ if n:|        return n",
+        "match n:|    case _ if n:|        return +n",
+        [1],
+        0,
+        "never false",
+    ),
+}
+
+
+@pytest.mark.parametrize(("before", "after", "inputs", "rare", "lack"), GAPS.values(), ids=GAPS)
+def test_without_a_difference_every_case_must_be_covered(observed, before, after, inputs, rare, lack):
+    answer = observed(module(before), module(after), inputs)
+    assert word(answer) == "weak"
+    assert lack in answer.findings[0].text
+    assert word(observed(module(before), module(after), [*inputs, rare])) == "passed"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (module("return [n][:]"), module("return [n][-500:]"), "weak"),
+        (module("return [n][-500:]"), module("return [n][:]"), "weak"),
+        (module("return [n][-500:]"), module("m = [n]|return m[-500:]"), "passed"),
+        (module("return [n][:MAX]", "MAX = 5"), module("return [n][:MAX]", "MAX = 6"), "weak"),
+        (module("return n", "MAX = 5"), module("return n"), "weak"),
+        (module("return n"), module("return floor(n)", "from math import floor"), "passed"),
+        (
+            module("return f(n)", "from math import ceil as f"),
+            module("return f(n)", "from math import floor as f"),
+            "weak",
+        ),
+        (module("return n", "def unused():\n    return 0"), module("return n"), "weak"),
+    ],
+)
+def test_what_no_probe_can_observe_needs_a_difference(observed, before, after, expected):
+    assert word(observed(before, after, [1])) == expected
+    assert not observed(before, after, [1], [10]).weak
+
+
+@pytest.mark.parametrize(
+    ("differing", "expected"),
+    [
+        ([10], "passed"),
+        ([9], "weak"),
+        ([1], "weak"),
+        ([None], "weak"),
+        ([99, 0], "passed"),
+        ([99, 1], "weak"),
+    ],
+)
+def test_few_differences_or_no_comparison_are_weak_even_if_all_is_covered(observed, differing, expected):
+    answer = observed(module("return n"), module("return +n"), [1], differing)
+    assert word(answer) == expected
+    assert bool(answer.findings) == bool(answer.weak)
+
+
+def test_an_exercised_change_warns_only_of_its_own_conditions(observed):
+    before = module("if n:|    return n")
+    assert word(observed(before, module("if n:|    return +n"), [1], [10])) == "passed"
+    answer = observed(before, module("if n:|    return n if n > 0 else 0"), [1], [10])
+    assert word(answer) == "warning"
+    assert [finding.places[0].first for finding in answer.findings] == [4]
+
+
+def test_each_function_gets_a_warning_before_any_gets_a_second(observed):
+    checks = "|".join(f"print(n == {number})" for number in range(2, 20))
+    after = module(f"{checks}|last(n)") + "def last(n):\n    return n < 0\n"
+    answer = observed(module("pass"), after, [1])
+    assert len(answer.findings) == ANNOTATIONS_MAX
+    assert mentions(answer.findings[1].text, "last")
+
+
+@pytest.mark.parametrize(
+    ("differing", "retimed", "counted"), [(10, 0, 10), (9, 3, 9), (0, 10, 10), (0, 0, 0)]
+)
+def test_a_difference_in_timing_counts(monkeypatch, differing, retimed, counted):
+    monkeypatch.setattr(timing, "retimed_runs", lambda *_: retimed)
+    assert differing_runs(Mock(), Mock(scheduler=Mock(differing=differing))) == counted
+
+
+def answer_to(project, question):
+    sections = json.loads(project.result("gate.json"))["sections"]
+    return next(one["answer"] for one in sections if one["question"] == question)
+
+
+@pytest.mark.needs("git")
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_changed_requirement_removes_no_weak_pass(project, monkeypatch):
+    end_hunts_after(monkeypatch, 15)
+    project.commit(projects.CORRECT, **{"requirements.txt": "msgspec>=0.18\n"})
+    project.edit(REWRITTEN)
+    (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
+    assert project.gate("--minutes=30", "--strict").code == 2
+    answer = answer_to(project, NOTICED)
+    assert answer["weak"]
+    assert mentions(answer["findings"][0]["text"], "never false")
+    assert mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("git")
+@pytest.mark.usefixtures("only_the_hunt")
+def test_the_base_reports_its_cases_in_a_gate(project):
+    count = "        self.writes += 1\n"
+    checked = projects.CORRECT.replace(
+        "SYSTEM = System(", "SYSTEM = System(invariants=(lambda cores: True,),"
+    )
+    project.commit(
+        checked.replace(count, f"        if client == 'nobody':\n            return [], {{}}\n{count}")
+    )
+    project.edit(checked)
+    assert project.gate("--minutes=30").code == 0
+    answer = answer_to(project, NOTICED)
+    assert answer["weak"]
+    assert mentions(answer["findings"][0]["text"], "base", "nobody", "never true")
+    assert not mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
