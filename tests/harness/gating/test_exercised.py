@@ -123,8 +123,8 @@ def test_without_a_difference_every_case_must_be_covered(observed, before, after
         (module("return n", "MAX = 5"), module("return n"), "weak"),
         (module("return n"), module("return floor(n)", "from math import floor"), "passed"),
         (
-            module("return f(n)", "from math import ceil as f"),
-            module("return f(n)", "from math import floor as f"),
+            module("return f(n)", "from math import ceil as f"),  # data
+            module("return f(n)", "from math import floor as f"),  # data
             "weak",
         ),
         (module("return n", "def unused():\n    return 0"), module("return n"), "weak"),

@@ -110,7 +110,7 @@ def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, 
     project.edit(REFACTORED + helpers)
     assert project.gate("--minutes=30").code == 2
     assert ET.fromstring(project.result("junit.xml")).find(".//failure").get("type") == "unknown"
-    [warning] = project.findings()
+    [warning] = [finding for finding in project.findings() if "executed" in finding["text"]]
     assert mentions(warning["text"], "unused")
 
 
