@@ -317,7 +317,7 @@ class LiveCluster(LiveRuntime):
         await self.startup.await_init(member)
         if member.up:  # it may have exited right after its answer
             self._router.admit(member.name)
-            member.runner.note_files()
+            member.runner.started()
         if not self.own:
             self.note(member.name, "started", {})
         if self.own and "clock" in self.capabilities:
@@ -394,7 +394,7 @@ class LiveCluster(LiveRuntime):
         # the node is being removed from the cluster.
         by_itself = not member.killing and status is not None and node not in self._roster.leaving
         if by_itself:
-            member.end = f"exited with status {status}: {member.channel.last_words()}".rstrip(": ")
+            member.end = f"{member.runner.describe_exit()}: {member.channel.last_words()}".rstrip(": ")
         if not self.own:
             text = f"{node} {member.end or 'was killed'}"
             self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._own_clients)

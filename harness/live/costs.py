@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -71,28 +70,23 @@ async def _syncs(member: Member) -> int | None:
 
 
 def _of_processes(members: Sequence[Member]) -> dict[str, int]:
-    pids = [pid for member in members if (pid := member.runner.local_pid()) is not None]
-    if len(pids) < len(members):
+    nodes = [member.runner.local_pids() for member in members]
+    if not all(nodes):
         return {}
-    children = defaultdict(list)
-    for pid in psutil.pids():
-        with suppress(psutil.Error):
-            children[psutil.Process(pid).ppid()].append(pid)
-    totals = {"cpu_ns": sum(_cpu_ns(pid, children) for pid in pids)}
+    totals = {"cpu_ns": sum(_cpu_ns(pid) for pids in nodes for pid in pids)}
     with suppress(OSError):
-        totals |= _sent(pids)
+        totals |= _sent([pids[0] for pids in nodes])
     return totals
 
 
-def _cpu_ns(pid: int, children: Mapping[int, list[int]]) -> int:
-    """Return the CPU time of a process and its descendants, including those that have ended."""
+def _cpu_ns(pid: int) -> int:
+    """Return the CPU time of a process, and of its descendants that have ended."""
     try:
         own_ns = time.clock_gettime_ns((~pid << 3) | 2)  # its CPU clock; /proc counts only in ticks
         times = psutil.Process(pid).cpu_times()
     except (OSError, psutil.Error):
         return 0
-    ended_ns = int((times.children_user + times.children_system) * SECOND)
-    return own_ns + ended_ns + sum(_cpu_ns(child, children) for child in children.get(pid, ()))
+    return own_ns + int((times.children_user + times.children_system) * SECOND)
 
 
 def _sent(pids: Sequence[int]) -> dict[str, int]:

@@ -4,7 +4,7 @@ This standalone script runs in its own session. It reads commands from stdin, a 
 
 - ``+PID START``: watch a process group. START is the group leader's start time in /proc.
 - ``-PID``: stop watching a group.
-- ``=MARK``: also watch processes whose environment contains MARK, to catch daemons that left their group.
+- ``=MARK``: also watch processes that have this mark (``is_stray``), to catch daemons that left their group.
 - ``!COMMAND``: run this command, a JSON list, at the end. It replaces any earlier one.
 
 At EOF it sends SIGKILL to all watched processes, including stopped ones, and then runs the command.
@@ -17,6 +17,7 @@ import os
 import signal
 import subprocess
 import sys
+import zlib
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
@@ -24,6 +25,9 @@ STATE, PARENT, GROUP, START_TIME = 0, 1, 2, 19
 """fields of /proc/PID/stat, counted from 0 after the name"""
 ROUNDS = 10
 """how many times to look for processes to kill: a process may start others while it is killed"""
+RLIMIT_LOCKS = 10
+"""Linux ignores this resource limit, but keeps it for each process and passes it on to children."""
+LOCKS_LINE = b"Max file locks"
 
 
 def read_proc(pid: int | str, name: str) -> bytes:
@@ -77,7 +81,7 @@ def kill_group(leader: int) -> None:
 def end_strays(mark: str, network: str = "", among: Callable[[], Iterable[int]] = all_processes) -> set[int]:
     """Kill processes left behind by a dead node, and return their pids.
 
-    These are processes with ``mark`` in their environment, and those in the network namespace ``network`` (as
+    These are processes that have the ``mark``, and those in the network namespace ``network`` (as
     named in /proc) that do not descend from this process. ``among`` returns the processes to examine.
     """
     killed: set[int] = set()
@@ -95,12 +99,28 @@ def end_strays(mark: str, network: str = "", among: Callable[[], Iterable[int]] 
 def is_stray(pid: int, mark: str, network: str) -> bool:
     """Return whether ``end_strays`` would kill this process."""
     try:
-        is_marked = mark.encode() in read_proc(pid, "environ").split(b"\0")
+        is_marked = _has_marked_limit(pid, mark) or mark.encode() in read_proc(pid, "environ").split(b"\0")
         if not (is_marked or (network and os.readlink(f"/proc/{pid}/ns/net") == network)):  # noqa: PTH115
             return False
         return state(pid) not in ("", "Z", "X") and (is_marked or not _is_descendant(pid))
     except OSError:  # the process has just exited or belongs to another user
         return False
+
+
+def marked_limit(mark: str) -> int:
+    """Return the soft ``RLIMIT_LOCKS`` that stands for a mark.
+
+    The mark is an entry of the environment too. But a daemon may clear that, or overwrite it with its title.
+    """
+    encoded = mark.encode()
+    return zlib.crc32(encoded) << 31 ^ zlib.adler32(encoded)
+
+
+def _has_marked_limit(pid: int, mark: str) -> bool:
+    with suppress(OSError):  # some sandboxes lack the file
+        soft = read_proc(pid, "limits").partition(LOCKS_LINE)[2].split()[:1]
+        return soft == [str(marked_limit(mark)).encode()]
+    return False
 
 
 def _is_descendant(pid: int) -> bool:
@@ -126,7 +146,7 @@ class Reaper:
         self._send(f"-{pid}\n")
 
     def mark(self, text: str) -> None:
-        """Have the reaper kill all processes with this text in their environment once the harness is gone."""
+        """Have the reaper kill all processes that have this mark once the harness is gone."""
         self._send(f"={text}\n")
 
     def run_at_end(self, command: list[str]) -> None:

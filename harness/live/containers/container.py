@@ -19,7 +19,7 @@ import docker.errors
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.live.errors import StartError
 from harness.live.faults.faketime import FakeClock
-from harness.live.faults.resources import limit_own_memory
+from harness.live.faults.resources import limit_own_memory, with_descendants
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.program import Program
 from harness.live.remote.container import is_here, is_local
@@ -152,12 +152,16 @@ class ContainerRunner(LocalRunner):
                 raise StartError(f"node {self.name}: {one_line(e)}") from e
             await self._ended.wait()  # the error only means that the container has already exited
 
-    def local_pid(self) -> int | None:
+    def local_pids(self) -> list[int]:
         with suppress(*TROUBLE):
             self.container.reload()
             if is_local(self.container):
-                return int(self.container.attrs["State"]["Pid"])
-        return None
+                return self._processes()
+        return []
+
+    def _processes(self) -> list[int]:
+        first = int(self.container.attrs["State"]["Pid"])
+        return with_descendants(first) if first else []
 
     def _attend(self) -> None:
         """Mark the node as up and subscribe to its container's exit. Must be called before the container starts."""
@@ -266,7 +270,7 @@ class ContainerRunner(LocalRunner):
         self.container.reload()
         # The engine's limit is coarse. Our own nodes exit if an allocation fails, so they get an exact one too.
         if self.program.is_ours and is_here(self.container):
-            limit_own_memory(int(self.container.attrs["State"]["Pid"]), headroom_kb)
+            limit_own_memory(self._processes(), headroom_kb)
 
     async def _vacate(self) -> None:
         """If the container has ended, wait until its log is copied and its exit is reported."""

@@ -15,7 +15,8 @@ With ``locks``, the calls that lock and map files are points too. ``CACHE_CALLS`
 | `unmute` | the harness | report all points again |
 
 The script is the program's parent, because the kernel may let only an ancestor read its memory. It ends as the
-program does. Without arguments it checks that it can work on this machine, and otherwise prints the reason.
+program does, and leaves a copy of itself to any processes that outlive the program. Without arguments it checks that
+it can work on this machine, and otherwise prints the reason.
 """
 
 from __future__ import annotations
@@ -445,19 +446,24 @@ class Supervisor:
         self._is_resting = False
         self._partial = b""
 
-    def serve(self, child: int) -> None:
-        """Return when the program has exited, or the harness has gone."""
+    def serve(self, child: int | None) -> bool:
+        """Serve until ``child`` has exited or, without one, all processes have. Return False if the harness goes."""
         _libc.ioctl(self._listener, SET_FLAGS, SYNC_WAKE_UP)  # faster, from Linux 6.6 on
-        exited, poll = _checked(_libc.syscall(PIDFD_OPEN, child, 0)), select.poll()
-        for fd in (self._control.fileno(), self._listener, exited):  # an earlier ``unmute`` must come first
+        poll = select.poll()
+        for fd in (self._control.fileno(), self._listener):  # an earlier ``unmute`` must come first
             poll.register(fd, select.POLLIN)
-        while True:
-            for fd, events in poll.poll():
-                if fd == self._listener:
-                    if events & select.POLLIN:
+        if child is not None:
+            poll.register(_checked(_libc.syscall(PIDFD_OPEN, child, 0)), select.POLLIN)
+        with suppress(ConnectionError):
+            while True:
+                for fd, events in poll.poll():
+                    if fd == self._listener and events & select.POLLIN:
                         self._intercept()
-                elif fd == exited or not self._obey():
-                    return
+                    elif fd != self._control.fileno():
+                        return True
+                    elif not self._obey():
+                        return False
+        return False
 
     def _intercept(self) -> None:
         try:
@@ -530,10 +536,13 @@ def main(control_fd: str, data: str, calls: str, *command: str) -> None:
         listener, child = _spawn(list(command), locks=calls == "locks")
     except OSError as e:
         sys.exit(f"error: cannot run {command[0]}: {e.strerror}")
-    with suppress(ConnectionError):
-        Supervisor(listener, control, namer, data).serve(child)
+    supervisor = Supervisor(listener, control, namer, data)
+    has_exited = supervisor.serve(child)
     os.kill(child, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    if has_exited and os.fork() == 0:  # without a listener, the calls of a daemon would fail
+        supervisor.serve(None)
+        os._exit(0)
     if status < 0:
         _libc.prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
         _libc.signal(-status, None)

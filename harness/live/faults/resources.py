@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 
 import psutil
@@ -21,27 +22,30 @@ def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
     checked(remote, script, repeatable=True)
 
 
-def limit_own_memory(pid: int, headroom_kb: int | None, *, only_data: bool = False) -> None:
-    """Limit a local process and its descendants, each to its size plus ``headroom_kb``; None lifts the limit.
+def with_descendants(pid: int) -> list[int]:
+    """Return a local process and its descendants; nothing if it has exited."""
+    try:
+        return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
+    except psutil.NoSuchProcess:
+        return []
 
-    A child inherits the limit, so lifting it for the parent alone would not heal the fault. ``only_data`` limits
-    writable memory instead of the address space, which threads and many runtimes reserve long before they use it.
+
+def limit_own_memory(pids: Iterable[int], headroom_kb: int | None, *, only_data: bool = False) -> None:
+    """Limit local processes, each to its size plus ``headroom_kb``; None lifts the limit.
+
+    ``only_data`` limits writable memory instead of the address space, which threads and many runtimes reserve long
+    before they use it.
     """
     import resource  # noqa: PLC0415  not on every system that can read a store
 
     kind = resource.RLIMIT_DATA if only_data else resource.RLIMIT_AS
-    try:
-        leader = psutil.Process(pid)
-        family = [leader, *leader.children(recursive=True)]
-    except psutil.NoSuchProcess:
-        return
-    for process in family:
+    for pid in pids:
         # It may have exited, or belong to another user.
         with suppress(ProcessLookupError, PermissionError, psutil.Error):
-            hard = resource.prlimit(process.pid, kind)[1]
+            hard = resource.prlimit(pid, kind)[1]
             soft = hard
             if headroom_kb is not None:
-                size = process.memory_info()
+                size = psutil.Process(pid).memory_info()
                 wanted = (size.data if only_data else size.vms) + (headroom_kb << 10)
                 soft = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
-            resource.prlimit(process.pid, kind, (soft, hard))
+            resource.prlimit(pid, kind, (soft, hard))

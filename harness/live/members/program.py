@@ -25,6 +25,8 @@ class Program(ABC):
     """the working directory for the latest command, if it is not that of the harness"""
     members: tuple[str, ...] = ()
     """the members that a node without data joins, if they are no longer the run's first ones"""
+    ports: tuple[int, ...] = ()
+    """the ports on which a third-party node serves its clients"""
 
     @abstractmethod
     def command(self, incarnation: int) -> list[str]:

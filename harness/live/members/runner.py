@@ -41,9 +41,14 @@ class Runner(ABC):
         self.fake_clock = fake_clock
         self.up = False
         self.exit_status: int | None = None
+        self.is_daemon = False
+        """whether the node has outlived the process that launched it. Its own exit status cannot be known then"""
         self.log_sizes: Sizes = []
         self.footprint = Footprint(folder)
         self._ended = asyncio.Event()
+
+    def describe_exit(self) -> str:
+        return "exited" if self.is_daemon else f"exited with status {self.exit_status}"
 
     def _report_exit(self, status: int | None) -> None:
         self.exit_status = status
@@ -96,12 +101,12 @@ class Runner(ABC):
         """Run a program beside the node, and return its output. Raises CalledProcessError or ConnectionError."""
         raise ConnectionError(f"{self.name}: cannot run {argv[0]} beside this node")
 
-    def local_pid(self) -> int | None:
-        """Return the id of the node's first process, if that runs on this machine. This call blocks."""
-        return None
+    def local_pids(self) -> list[int]:
+        """Return the ids of the node's processes, if they run on this machine. This call blocks."""
+        return []
 
-    def note_files(self) -> None:  # noqa: B027  optional
-        """Add the files that the node's processes are running now to its ``footprint``."""
+    def started(self) -> None:  # noqa: B027  optional
+        """Note that the node has finished its start, and add the files that it runs now to its ``footprint``."""
 
     async def syncs(self) -> int | None:
         """Return how often the program has synced its data, if its file system counts that."""

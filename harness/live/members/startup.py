@@ -109,4 +109,6 @@ def _describe_garbage(line: bytes) -> str:
 def _describe_exit(member: Member) -> str:
     words = member.channel.last_words()
     last = f"last line on stderr: {words}" if words else "nothing on stderr"
+    if member.runner.is_daemon:
+        return f"went into the background, and exited before it had started; {last}"
     return f"exited immediately with status {member.runner.exit_status}; {last}"

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import os
-import signal
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -51,11 +50,6 @@ class Orphans:
         for pid in pids:
             if started := start_time(pid):
                 self._started[pid] = started
-
-    def kill(self) -> None:
-        for pid in self._remaining():
-            with suppress(OSError):
-                os.kill(pid, signal.SIGKILL)
 
     async def reap(self) -> None:
         """Wait until the processes have died, and reap those that the harness has adopted."""

@@ -9,7 +9,8 @@ import re
 import shutil
 import signal
 import subprocess
-import threading
+import sys
+import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
@@ -24,10 +25,13 @@ from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.footprint import Start
 from harness.live.members.program import Program
-from harness.live.processes.family import NodeProcesses
+from harness.live.processes.exits import exit_descriptor, has_succeeded
+from harness.live.processes.family import NodeProcesses, are_held, living, send
 from harness.live.processes.orphans import Orphans, adopting
 from harness.live.processes.running_files import launched_files, running_files
-from harness.live.reaper import Reaper, end_strays, state
+from harness.live.processes.serving import any_serves
+from harness.live.reaper import RLIMIT_LOCKS, Reaper, end_strays, marked_limit
+from harness.live.third_party.points import Points, is_interceptor
 from harness.live.third_party.sockets import unread_connections
 from harness.live.third_party.versioned_program import VersionedProgram
 from harness.live.third_party.versions import Version
@@ -35,13 +39,17 @@ from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
 from nemeses.port import DiskTrouble, NodeState
 
+if sys.platform != "win32":
+    import resource
+
 if TYPE_CHECKING:
     from harness.live.third_party.namespaces import Namespace
-    from harness.live.third_party.points import Points
 
 SEED_MAX = (1 << 62) - 1
 PR_SET_PDEATHSIG = 1
 SETTLE_S = 0.001
+STOP_S = 5.0
+"""A pause waits this long for processes to stop. One that has become another user's may be out of reach."""
 PACKAGES = str(Path(nodes.__file__).absolute().parent.parent)
 PYTHONPATH = os.pathsep.join((PACKAGES, *os.environ.get("PYTHONPATH", "").split(os.pathsep))).rstrip(
     os.pathsep
@@ -55,22 +63,11 @@ def die_with_harness() -> None:
     _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
 
 
-def exit_descriptor(pid: int) -> int:
-    """Return a file descriptor that becomes readable when the child exits. The child is not reaped.
-
-    Some builds of Python lack ``os.pidfd_open``, and some kernels and sandboxes reject it. A thread waits instead.
-    """
-    with suppress(AttributeError, OSError):
-        return os.pidfd_open(pid)
-    readable, writable = os.pipe()
-
-    def wait() -> None:
-        with suppress(ChildProcessError):
-            os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
-        os.close(writable)
-
-    threading.Thread(target=wait, daemon=True, name=f"splitbrain-wait-{pid}").start()
-    return readable
+def _set_mark(mark: str) -> None:
+    """Give this process, and so all its descendants, the resource limit that stands for the mark of a node."""
+    with suppress(OSError, ValueError):  # the hard limit is lower, or a sandbox forbids it
+        hard = resource.getrlimit(RLIMIT_LOCKS)[1]
+        resource.setrlimit(RLIMIT_LOCKS, (marked_limit(mark), hard))
 
 
 def find_binary(name: str, version: str | None = None) -> str:
@@ -121,7 +118,10 @@ class Binary(VersionedProgram):
 
 
 class ProcessRunner(LocalRunner):
-    """Runs a node as a process in its own session.
+    """Runs a node as a process in its own session. Faults act on all processes of the node (family.py).
+
+    The node ends when its first process exits, and its other processes are then killed. In two cases it goes on
+    until the last of them has exited: during a graceful stop, and if the first process has only launched a daemon.
 
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
@@ -161,7 +161,12 @@ class ProcessRunner(LocalRunner):
         helpers = (self._enter and shutil.which(self._enter[0]), fake_clock and library())
         self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
+        """the first process. It is reaped only when the node has ended, so that its pid keeps naming its group"""
         self._pidfd = -1
+        self._is_starting = False
+        self._is_stopping = False
+        self._frozen: list[int] = []
+        """the processes that a pause has stopped, each before its children"""
         self._is_killed = False
         """whether all processes of the latest start have got SIGKILL"""
         self._family = NodeProcesses(self._mark, self._network)
@@ -174,19 +179,27 @@ class ProcessRunner(LocalRunner):
         assert self._process is not None
         return self._process.pid
 
-    def local_pid(self) -> int | None:
-        return None if self._process is None else self._process.pid
+    def local_pids(self) -> list[int]:
+        if not self.up:
+            return []
+        return living(self._family.find(self.pid)) if self._may_have_children else [self.pid]
 
-    def note_files(self) -> None:
-        if self._start is not None and self.up:
-            self._note_files_of(self._family.find(self.pid))
+    def started(self) -> None:
+        self._is_starting = False
+        if self._start is not None:
+            self._note_files_of(self.local_pids())
 
-    def _note_files_of(self, family: set[int]) -> None:
+    def _note_files_of(self, family: Sequence[int]) -> None:
         if self._start is None:
             return
         for pid in family:
-            if self._points is None or pid != self.pid:  # which would be intercept.py
+            if not is_interceptor(pid):
                 self._start.paths.update(running_files(pid))
+
+    @property
+    def _request_pipe(self) -> int | None:
+        """The inode of the pipe on which the node gets its requests, if it has one."""
+        return os.fstat(self.pipes()[1]).st_ino if self._piped else None
 
     async def syncs(self) -> int | None:
         return None if self._disk is None else await self._disk.syncs()
@@ -222,8 +235,11 @@ class ProcessRunner(LocalRunner):
         self._reaper.watch(self.pid)
         self._ended = asyncio.Event()
         self._is_killed = False
-        self._pidfd = exit_descriptor(self.pid)
-        asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
+        self._is_starting = True
+        self._is_stopping = False
+        self._frozen = []
+        self.is_daemon = False
+        self._await_exit(self.pid)
         self.up = True
 
     async def _prepare_disk(self, disk: Lossy) -> None:
@@ -271,6 +287,10 @@ class ProcessRunner(LocalRunner):
         if self._namespace is not None:
             self._namespace.memory.enter()
         die_with_harness()
+        self._join_node(watch)
+
+    def _join_node(self, watch: Callable[[], None] | None) -> None:
+        _set_mark(self._mark)
         if watch is not None:
             watch()
 
@@ -294,7 +314,7 @@ class ProcessRunner(LocalRunner):
                 env=self._environment(),
                 errors="replace",
                 start_new_session=True,
-                preexec_fn=watch,
+                preexec_fn=partial(self._join_node, watch),
                 check=False,
             )
         if ran.returncode:
@@ -315,8 +335,10 @@ class ProcessRunner(LocalRunner):
         if not self.up:
             return
         with adopting():
-            self._find_family()
-            self._signal(signal.SIGTERM)
+            self._is_stopping = True
+            processes = self.local_pids()
+            self._note_ending(processes)
+            send(processes, signal.SIGTERM)
             await self._kill_after_grace()
             await self._orphans.reap()
 
@@ -324,37 +346,48 @@ class ProcessRunner(LocalRunner):
     def _may_have_children(self) -> bool:
         return not self.program.is_ours or self._points is not None  # an intercepted program is a child
 
-    def _find_family(self) -> None:
+    def _note_ending(self, processes: Sequence[int]) -> None:
         """Note the processes that must end with the node, and the files that they run."""
-        if self._may_have_children:
-            family = self._family.find(self.pid)
-            self._orphans.add(family - {self.pid})
-            self._note_files_of(family)
+        self._orphans.add(pid for pid in processes if pid != self.pid)
+        self._note_files_of(processes)
 
     def _kill_all(self) -> None:
         # Stop a node only if necessary: strace exits with an error if SIGKILL arrives while it handles a stop.
-        if self._may_have_children:
-            self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
-        self._find_family()
-        self._signal(signal.SIGKILL)
+        processes = self._family.freeze(self.pid) if self._may_have_children else []
+        self._note_ending(processes)
+        # Children die first. The kernel would wake up a stopped process group that has lost its parent.
+        send([*reversed(processes), -self.pid], signal.SIGKILL)
         self._is_killed = True
-        self._orphans.kill()
 
-    def _signal(self, number: int) -> None:
-        with suppress(ProcessLookupError):  # the process just exited; ``_exited`` will handle that
-            os.killpg(self.pid, number)
+    def _await_exit(self, pid: int) -> None:
+        self._pidfd = exit_descriptor(pid)
+        asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
 
     def _exited(self) -> None:
+        """Handle the exit of the first process, or of one that has outlived it."""
         assert self._process is not None
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
-        if not self._is_killed:
+        was_killed = self._is_killed
+        if not was_killed:
+            others = [pid for pid in self.local_pids() if pid != self.pid]
+            self.is_daemon = self.is_daemon or self._has_launched(others)
+            if others and (self.is_daemon or self._is_stopping):
+                self._await_exit(others[0])
+                return
             self._kill_all()  # before ``wait`` reaps the leader, which frees its pid for reuse
         status = self._process.wait()
         self._reaper.forget(self.pid)
         if not self.program.is_ours:
             self._orphans.add(end_strays(self._mark, self._network, partial(self._family.find, self.pid)))
-        self._report_exit(status)
+        self._report_exit(-signal.SIGKILL if was_killed and self.is_daemon else status)
+
+    def _has_launched(self, others: Sequence[int]) -> bool:
+        """Return whether the first process has succeeded, and has left a server among the ``others``."""
+        others = [pid for pid in others if not is_interceptor(pid)]
+        if not others or self._is_stopping or not has_succeeded(self.pid):
+            return False
+        return self._is_starting or any_serves(others, self.program.ports, self._request_pipe)
 
     def _release(self) -> None:
         """Close what belonged to the previous process."""
@@ -377,25 +410,36 @@ class ProcessRunner(LocalRunner):
 
     async def pause(self) -> None:
         if self.up:
-            self._signal(signal.SIGSTOP)
-            while self.up and not await self.paused():  # noqa: ASYNC110  /proc sends no events
-                await asyncio.sleep(SETTLE_S)
+            self._freeze()
+        deadline = time.monotonic() + STOP_S
+        while self.up and not await self.paused() and time.monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(SETTLE_S)  # /proc sends no events
+        if self.up:
+            self._freeze()  # a process may have completed a fork before it stopped
+
+    def _freeze(self) -> None:
+        if self._may_have_children:
+            self._frozen = self._family.freeze(self.pid)
+        else:
+            self._frozen = [self.pid]
+            send(self._frozen, signal.SIGSTOP)
 
     async def resume(self) -> None:
         if self.up:
-            self._signal(signal.SIGCONT)
+            send([*reversed(self._frozen), -self.pid], signal.SIGCONT)
+        self._frozen = []
 
     async def paused(self) -> bool:
-        return self.up and state(self.pid) == "T"
+        return self.up and bool(self._frozen) and are_held(self._frozen)
 
     async def stalled_traffic(self, *, is_paused: bool) -> int:
-        if self._namespace is None or not (is_paused and self.up):
+        processes = living(self._frozen) if is_paused and self.up else []
+        if self._namespace is None or not processes:
             return 0
-        return unread_connections(self.pid, self._namespace.address, self._namespace.peers)
+        return unread_connections(processes[0], self._namespace.address, self._namespace.peers)
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
-        if self.up:
-            limit_own_memory(self.pid, headroom_kb, only_data=not self.program.is_ours)
+        limit_own_memory(self.local_pids(), headroom_kb, only_data=not self.program.is_ours)
 
     async def flush(self) -> None:
         if self._disk is not None:

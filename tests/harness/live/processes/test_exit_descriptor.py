@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from harness.live.processes.process import exit_descriptor
+from harness.live.processes.exits import exit_descriptor
 
 
 @pytest.mark.parametrize("has_pidfd", [True, False])

@@ -34,7 +34,7 @@ def test_a_daemon_is_found_and_another_nodes_process_is_examined_once(tmp_path, 
         leader, daemon = started(stack, "(setsid sh -c 'echo $$; kill -STOP $$' &)", str(tmp_path))
         _, stranger = started(stack, "sh -c 'echo $$; kill -STOP $$' & true", f"{tmp_path}-other")
         for _ in range(3):
-            assert {leader, daemon} <= processes.find(leader) - {stranger}
+            assert {leader, daemon} <= set(processes.find(leader))
             assert stranger not in processes.find(leader)
     assert examined.count(stranger) == 1
 
