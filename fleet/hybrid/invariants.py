@@ -9,25 +9,33 @@ from typing import Any
 from fleet.hybrid.messages import Seek, View
 from fleet.hybrid.node import Hybrid
 from fleet.invariants import BoardState
-from nodes.description import StepInvariant, WatchesSyncs
+from nodes.description import StepInvariant, WatchesHosts, WatchesSyncs
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import GONE
 from nodes.kernel import Effect, Now, Receive, Reply, Start, Trace
 from nodes.raft.config import LONG_AGO, MS
-from nodes.raft.core import LEADER
+from nodes.raft.core import LEADER, Raft
 from nodes.raft.invariants import RaftState
 from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import Appended, HeartbeatReply
 
 
-class PartsState(WatchesSyncs):
+class _VoterState(RaftState):
+    """Makes Raft's trial restarts with a whole node, so that they include the voter's own start."""
+
+    def restarted(self, name: str, now: Now, records: list[Any]) -> Raft:
+        trial = super().restarted(name, now, records)
+        return trial.raft.core if isinstance(trial, Hybrid) else trial
+
+
+class PartsState(WatchesHosts, WatchesSyncs):
     """Checks each step of a node's Raft and gossip parts with their own invariants.
 
     One step of the node can be several of a part, so they are observed as they happen.
     """
 
     def __init__(self) -> None:
-        self._raft = RaftState()
+        self._raft = _VoterState()
         self._gossip = Steps(is_embedded=True)
         self._of_raft: list[StepInvariant] = [self._raft, BoardState()]
         self._of_gossip: list[StepInvariant] = [self._gossip]
@@ -37,6 +45,7 @@ class PartsState(WatchesSyncs):
     def __call__(self, name: str, core: Hybrid, event: Any, _: object, now: Now) -> None:
         if type(event) is Start:
             self._cores[name] = core
+            self._raft.hosts = self.hosts
             for part, invariants in ((core.raft, self._of_raft), (core.gossip, self._of_gossip)):
                 part.observer = partial(self._check, invariants, name, part.core)
                 part.observer(*part.first, now)

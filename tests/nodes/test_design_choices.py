@@ -37,28 +37,32 @@ def checked_subclass(monkeypatch, core):
     return checked("mine")
 
 
-class OtherTimer(Raft):
-    """Gives its election timer another name."""
+class Reluctant(Raft):
+    """Lets its first two election timeouts pass."""
 
-    def _reset_election_timer(self):
-        self._out.append(replace(self._election_timer, name="timeout"))
+    def _on_election_timeout(self, usual=Raft._on_election_timeout):
+        self.timeouts = getattr(self, "timeouts", 0) + 1
+        if self.timeouts > 2:
+            usual(self)
+        else:
+            self._reset_election_timer()
 
 
-class OtherTimerAndHasty(OtherTimer):
+class ReluctantAndHasty(Reluctant):
     def handle(self, event, now):
         return [replace(e, after=None) if type(e) is Send else e for e in super().handle(event, now)]
 
 
 def test_another_choice_warns_in_a_subclass_and_fails_in_our_core(monkeypatch):
-    result = checked_subclass(monkeypatch, OtherTimer)
+    result = checked_subclass(monkeypatch, Reluctant)
     assert (result.verdict, [one.type for one in result.tolerated]) == ("valid", [DEPARTED])
-    monkeypatch.setattr(Raft, "_reset_election_timer", OtherTimer._reset_election_timer)
+    monkeypatch.setattr(Raft, "_on_election_timeout", Reluctant._on_election_timeout)
     assert checked("raft").why.endswith(CHOICE)
     assert "choice" not in CHOICE, "a failure must not read as if it were intended"
 
 
 def test_requirements_are_still_checked_after_a_warning(monkeypatch):
-    result = checked_subclass(monkeypatch, OtherTimerAndHasty)
+    result = checked_subclass(monkeypatch, ReluctantAndHasty)
     assert (result.verdict, len(result.tolerated)) == ("invalid", 1)
     assert result.why.endswith(REQUIREMENT)
 

@@ -8,22 +8,24 @@ from typing import Any
 from nodes import kernel
 from nodes.kernel import Reply, Request, Send
 from nodes.raft import changes
-from nodes.raft.config import MS
+from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import membership
-from nodes.raft.invariants.observed import Node, Reign, is_alone, is_read, remember
+from nodes.raft.invariants import large_messages, leases, membership, refusals, versions
+from nodes.raft.invariants.observed import Node, Reign, is_alone, is_read, remember, sent
 from nodes.raft.invariants.violation import ViolationError, departs
-from nodes.raft.messages import Entries, Forward
-from nodes.raft.service import MEMBERS, TRANSFER
+from nodes.raft.messages import Entries, Forward, Forwarded
+from nodes.raft.service import MEMBERS, TRANSFER, size_of
 
 UNSERVED = (kernel.TIMEOUT, kernel.NOT_SUPPORTED, kernel.TEMPORARILY_UNAVAILABLE, kernel.MALFORMED_REQUEST)
 """the error codes that do not come from the state machine"""
 
 
-def appended(node: Node, reign: Reign, record: Entries) -> None:
+def appended(node: Node, reign: Reign, record: Entries, alone: bool) -> None:
     core = node.core
     if core.lacks_state:
         raise ViolationError("SameState", f"{core.id} appended an entry, although it had no state")
+    if alone and record.entries[0].body is not None:
+        _may_accept(core, reign, record.first)
     for entry in record.entries:
         time, at_ns = reign.stamp
         passed = (core.now_ns - at_ns) // MS
@@ -34,20 +36,45 @@ def appended(node: Node, reign: Reign, record: Entries) -> None:
                 f"elapsed time was {passed} ms"
             )
             departs("TimeFlows", why)
+        if entry.time and not core.version:
+            versions.cluster_uses(node, "a timestamp")
         reign.stamp = entry.time, core.now_ns
         if entry.body is not None:
             node.started.add((entry.client, entry.msg_id))
 
 
+def _may_accept(core: Raft, reign: Reign, index: int) -> None:
+    """Check that a leader had no reason to reject the write that it has appended at ``index``."""
+    if reign.successor and core.successor:
+        departs("HandOverEnds", f"{core.id} accepted a write during its transfer to {core.successor}")
+    if (
+        index > core.commit + 1
+        and (size := core.log.bytes_between(core.commit, index - 1)) > core.config.waiting_bytes_max
+    ):
+        departs("FlowLimited", f"{core.id} accepted a write while {size} bytes were uncommitted")
+
+
 def requested(node: Node, request: Request, effects: Sequence[Any], alone: bool) -> None:
-    """Note a client's request."""
+    """Note a client's request, which a node that does not lead must forward or reject."""
     key = request.client, request.msg_id
+    if (
+        alone
+        and node.leader
+        and len(effects) == 1
+        and type(effects[0]) is Reply
+        and "code" in effects[0].body
+    ):
+        refusals.declined(node, request, effects[0].body)
     if node.reign is not None:
         _arrived(node, node.reign, key, request.body, None)
-        if alone and request.body.get("type") == "remove_member":
-            membership.asked_to_remove(node.core, node.reign, request, effects)
-    elif key in node.relayed:
+        if alone and request.body.get("type") == "read" and not is_handled(key, effects):
+            leases.read_waits(node.core, node.reign)
+        return
+    remember(node.arrivals, key, set()).add(node.beat)
+    if key in node.relayed:
         node.relayed[key].arrived_ns = node.core.now_ns
+    if not is_handled(key, effects):
+        departs("WorkFinished", f"{node.core.id} neither forwarded nor rejected request {key[0]}:{key[1]}")
 
 
 def is_handled(key: tuple[str, int], effects: Sequence[Any]) -> bool:
@@ -64,12 +91,23 @@ def is_handled(key: tuple[str, int], effects: Sequence[Any]) -> bool:
     return False
 
 
-def got_forward(node: Node, src: str, m: Forward, _: Sequence[Any], alone: bool) -> None:
+def got_forward(node: Node, src: str, m: Forward, effects: Sequence[Any], alone: bool) -> None:
     core = node.core
     if node.reign is not None:
         _arrived(node, node.reign, (m.client, m.client_msg_id), m.body, src)
         if alone and core.log.last_index > node.last_index:
             _accepted_copy(core, m)
+        elif (
+            alone
+            and len(effects) == 1
+            and (answer := sent(effects, src, Forwarded))
+            and "code" in answer.reply
+        ):
+            refusals.declined(node, m, answer.reply)
+    elif alone and core.leader and sent(effects, core.leader, Forward):
+        departs(
+            "CopiesExpire", f"{core.id} forwarded request {m.client}:{m.client_msg_id} of {src} as a new one"
+        )
 
 
 def _accepted_copy(core: Raft, m: Forward) -> None:
@@ -94,8 +132,16 @@ def _arrived(
         reign.asked_ns = node.core.now_ns
 
 
-def sent_forwarded(node: Node, send: Send, _: Sequence[Any]) -> None:
+def sent_forwarded(node: Node, send: Send, events: Sequence[Any]) -> None:
     m: Any = send.message
+    if (
+        node.reign is not None
+        and len(events) == 1
+        and (size := size_of(m.reply)) > LARGE_BYTES
+        and send.to in node.members
+        and send.to in node.core.members
+    ):
+        large_messages.sends(node, send, size)
     answered(node, m.client, m.client_msg_id, m.reply, send.to)
 
 
@@ -142,10 +188,24 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
                 "client's session"
             )
             raise ViolationError("SessionKept", why)
+        if key in reign.routes:
+            reign.served.append(key)
         return
     if body["type"] == MEMBERS and core.commit == node.commit:
         membership.listed(core, reply["members"])
     _read(node, reign, key, last_round, commit)
+
+
+def served(core: Raft, reign: Reign) -> None:
+    """After a step, check that no copy of a write that it responded to is still waiting."""
+    while reign.served:
+        client, msg_id = reign.served.pop()
+        if (client, msg_id) in reign.routes:
+            why = (
+                f"{core.id} did not send the response to {client}:{msg_id} through every node that "
+                "received the request"
+            )
+            departs("RoutesAnswered", why)
 
 
 def _read(node: Node, reign: Reign, key: tuple[str, int], last_round: int, commit: int) -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Trace
+from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Timer, Trace
 from nodes.raft.config import MS
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
-from nodes.raft.invariants import leases, membership, persistence, replication
-from nodes.raft.invariants.observed import LEADERS, TERM, VOTE, Cluster, Node, Reign, is_alone, sent
+from nodes.raft.invariants import bookkeeping, leases, membership, persistence, replication, versions
+from nodes.raft.invariants.observed import LEADERS, TERM, VOTE, Cluster, Node, Reign, is_alone, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import (
     Append,
@@ -34,11 +34,13 @@ def other_term(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool
         raise ViolationError("TermAdopted", why)
     if m.term >= node.term or kind is PreVote:
         return
-    if kind in (Heartbeat, Append, InstallSnapshot):  # a response must tell the sender of the later term
-        acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
-    else:
-        acts = any(type(e) is not Trace for e in effects)
-    if alone and acts and not membership.may_change_members(core, effects):
+    if kind in (Heartbeat, Append, InstallSnapshot):
+        _rejected(node, src, m, effects, alone)
+    elif (
+        alone
+        and any(type(e) is not Trace for e in effects)
+        and not membership.may_change_members(core, effects)
+    ):
         why = (
             f"{core.id} was in term {node.term}, but acted on a stale {kind.__name__} message (term "
             f"{m.term}) from {src}"
@@ -51,7 +53,7 @@ def heard(node: Node, leader: str, term: int, alone: bool) -> bool:
     core = node.core
     if term < node.term:
         return False
-    node.heard_ns = core.now_ns
+    node.heard_ns, node.supporters = core.now_ns, None
     if not alone:
         return False
     node.removed_at = 0
@@ -63,6 +65,16 @@ def heard(node: Node, leader: str, term: int, alone: bool) -> bool:
     return True
 
 
+def _rejected(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) -> None:
+    """Check that a leader of an earlier term is told the present one, and changes nothing."""
+    core, what = node.core, f"a stale {type(m).__name__} message (term {m.term}) from {src}"
+    if not any(type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects):
+        departs("StaleRejected", f"{core.id} did not report its own higher term in response to {what}")
+    acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
+    if alone and acts and not (node.role is LEADER and membership.may_change_members(core, effects)):
+        raise ViolationError("StaleRejected", f"{core.id} was in term {node.term}, but acted on {what}")
+
+
 def voted(node: Node) -> None:
     core = node.core
     if core.term != node.term:
@@ -71,12 +83,15 @@ def voted(node: Node) -> None:
         node.cluster.check(VOTE, core)
     if core.leader is not None:
         node.cluster.check(LEADERS, core)
+        if core.role is CANDIDATE:
+            why = f"{core.id} was a candidate in term {core.term}, but took {core.leader} for that term's leader"
+            raise ViolationError("LeaderFollowed", why)
     leases.bound(node)
     node.term, node.vote, node.leader = core.term, core.vote, core.leader
 
 
 def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequence[Any], alone: bool) -> None:
-    """Check the response to a candidate: it gets a vote only if it deserves one, and learns of a later term."""
+    """Check the response to a candidate: it gets a vote if it deserves one, and learns of a later term."""
     if not alone:
         return
     core, kind = node.core, Vote if type(m) is RequestVote else PreVote
@@ -92,36 +107,72 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
             "VoteDeserved",
             f"{core.id} granted {what}, although its own log, term or earlier vote required it to refuse",
         )
+    if free and worthy and not granted:
+        departs(
+            "VoteDeserved",
+            f"{core.id} did not grant {what}, although the candidate was eligible and the vote would not have "
+            "disrupted an active leader",
+        )
     if not free and (granted or core.term != node.term):
+        if node.role is LEADER and node.version:
+            departs("LeaseRespected", f"{core.id} was the leader, but yielded to the candidate {src}")
         leases.unbound(node, f"yielded to the candidate {src}")
-    if core.lacks_state and free and kind is PreVote:
-        _shares_log(core, src, m)
+    if src not in core.members:
+        membership.tells_removed(core, src, effects)
+    if core.lacks_state:
+        _shares_log(node, src, m, effects, free=free)
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
     if free and m.term <= node.term and (answer is None or answer.term != core.term):
         departs("StaleRejected", f"{core.id} did not grant {what}, and did not report its own term")
+    if free and kind is Vote and m.term > core.term:
+        departs(
+            "TermAdopted",
+            f"{core.id} did not grant {what}, but stayed in term {core.term} instead of adopting the higher term",
+        )
+    resets = any(type(e) is SetTimer and e.name == "election" for e in effects)
+    if resets and not (granted and kind is Vote) and node.role is not LEADER and not core.lacks_state:
+        departs("TimerRuns", f"{core.id} reset its election timer when asked to grant {what}")
+    if granted and kind is Vote and (core.term, core.vote) != (node.term, node.vote) and not resets:
+        departs("TimerRuns", f"{core.id} granted {what}, but did not reset its election timer")
     if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
         raise ViolationError("VoteKept", f"{core.id} changed its term or vote when asked to grant {what}")
 
 
-def _shares_log(core: Raft, src: str, m: RequestVote | RequestPreVote) -> None:
-    """Check that a node without a state campaigns if its longer log may keep a voter from being elected."""
-    log = core.log
+def _shares_log(
+    node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequence[Any], *, free: bool
+) -> None:
+    """Check that a node without a state campaigns just if its longer log may keep a voter from being elected."""
+    core, log = node.core, node.core.log
     blocks = m.last_index >= log.start and (m.last_term, m.last_index) < (log.last_term, log.last_index)
-    is_idle = core.role is FOLLOWER and core.pre_votes is None
-    if blocks and is_idle and src in core.members.voters and _must_stand(core):
+    if not blocks and sent(effects, src, RequestPreVote) is not None:
+        departs("VoteDeserved", f"{core.id} had no state and no log to share, but campaigned")
+    is_idle = free and core.role is FOLLOWER and core.pre_votes is None
+    is_voter = src in core.members.voters or src in membership.leaving(core)
+    if type(m) is RequestPreVote and blocks and is_idle and is_voter and _must_stand(core):
         departs(
             "ElectionAdvances",
             f"{core.id} had no state and a longer log than the candidate {src}, but did not campaign to share it",
         )
 
 
-def got_pre_vote(node: Node, _src: str, m: PreVote, _effects: Sequence[Any], _alone: bool) -> None:
-    node.removed_at = max(node.removed_at, m.removed)
+def got_vote(node: Node, src: str, m: Vote | PreVote, _: Sequence[Any], alone: bool) -> None:
+    term = m.term
+    if type(m) is PreVote:
+        term = m.asked
+        if m.removed:
+            node.removed_at, node.supporters = max(node.removed_at, m.removed), None
+            core = node.core
+            is_news = m.removed > core.log.last_index and m.term >= node.term and node.leader is None
+            if alone and is_news and not core.removed:
+                departs("RemovalIsTrue", f"{core.id} ignored {src}'s notice of its removal")
+    if alone and m.granted and node.supporters and node.supporters[:2] == (type(m), term):
+        node.supporters[2].add(src)
 
 
 def sent_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
     m: Any = send.message
+    membership.reaches(node.cluster, node.core, send.to)
     if type(m) is PreVote and m.removed:
         membership.reported_removal(node, send.to, m.removed)
     if not m.granted:
@@ -145,8 +196,14 @@ def sent_request(node: Node, send: Send, events: Sequence[Any]) -> None:
     m: Any = send.message
     core, log = node.core, node.core.log
     if len(events) > 1:
+        node.supporters = None
         return
-    term = core.term if type(m) is RequestVote else core.term + 1
+    kind, term = (Vote, core.term) if type(m) is RequestVote else (PreVote, core.term + 1)
+    node.supporters = kind, m.term, {core.id}
+    if kind is PreVote:
+        versions.cluster_uses(node, "a pre-vote")
+    if type(events[0]) is Timer and (core.removed or core.lacks_state):
+        departs("VoteDeserved", f"{core.id} campaigned, although it was removed or had no state")
     if (m.term, m.last_index, m.last_term) != (term, log.last_index, log.last_term) and not is_alone(
         core, core.members
     ):
@@ -179,27 +236,45 @@ def _given(cluster: Cluster, core: Raft, kind: type, term: int) -> set[str]:
     return {core.id, *cluster.votes.get((kind, core.id, term), ())}
 
 
-def waits(node: Node, *, timed_out: bool) -> None:
-    """Check what a node that may be without a leader believes about its support and its removal."""
+def waits(node: Node, effects: Sequence[Any], *, timed_out: bool) -> None:
+    """Check that a node which may be without a leader does its part to get one."""
     core = node.core
     if core.role is CANDIDATE or core.pre_votes is not None:
         _counted_votes(node.cluster, core)
+        _uses_majority(node)
     if core.removed and not 0 < node.removed_at >= core.configurations.latest[0]:
         departs(
             "RemovalIsTrue",
             f"{core.id} considered itself removed, without a notice later than its configuration and leader",
         )
-    if timed_out:
-        leases.bound(node)
-
-
-def has_timer(core: Raft, timers: frozenset[str]) -> None:
-    """Check that a leader will send heartbeats, and that another member will notice if it does not."""
-    if core.role is LEADER:
-        if "heartbeat" not in timers:
-            departs("TimerRuns", f"{core.id} was the leader, but had no heartbeat timer")
-    elif "election" not in timers and not core.lacks_state and _must_stand(core):
+    if "election" not in node.timers and not core.lacks_state and _must_stand(core):
         departs("TimerRuns", f"{core.id} was eligible for election, but had no election timer")
+    if not timed_out:
+        return
+    leases.bound(node)
+    if timeouts_since(core, node.heard_ns) < 1:
+        return
+    if core.leader is not None:
+        departs("ElectionAdvances", f"{core.id} timed out, but went on following the silent {core.leader}")
+    unasked = core.members.voters.keys() - {core.id, *[e.to for e in effects if type(e) is Send]}
+    if unasked and not core.lacks_state and _must_stand(core):
+        departs("ElectionAdvances", f"{core.id} timed out, but did not ask {min(unasked)} for support")
+
+
+def _uses_majority(node: Node) -> None:
+    """Check that a node does not go on waiting for votes or pre-votes once a majority has arrived."""
+    if node.supporters is None:
+        return
+    core, (kind, term, given) = node.core, node.supporters
+    if kind is Vote:
+        is_waiting = core.role is CANDIDATE and core.term == term and node.disk.hard_token <= node.disk.stored
+    else:
+        is_waiting = core.pre_votes is not None and core.term + 1 == term
+    if is_waiting and 2 * len(given.intersection(core.members.voters)) > len(core.members.voters):
+        departs(
+            "ElectionAdvances",
+            f"{core.id} had the {kind.__name__} of {sorted(given)} for term {term}, but kept waiting",
+        )
 
 
 def _counted_votes(cluster: Cluster, core: Raft) -> None:
@@ -244,6 +319,9 @@ def elected(node: Node, events: Sequence[Any]) -> Reign:
     if len(events) == 1:  # nothing may be left over from an earlier term
         replication.counted_copies(core, reign)
         leases.confirmed(node, reign)
+        bookkeeping.elected(core)
+        if core.lacks_state and membership.leaving(core) - {*core.peers}:
+            departs("RepairAdvances", f"{core.id} had no state, and kept its log from a leaving voter")
     return reign
 
 

@@ -6,10 +6,42 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
+from nodes.raft.config import MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import leases
+from nodes.raft.invariants import leases, versions
 from nodes.raft.invariants.observed import Node, Reign, timeouts_since
 from nodes.raft.invariants.violation import departs
+from nodes.raft.messages import RequestVote, TakeOver
+
+
+def chosen(core: Raft, reign: Reign, alone: bool) -> None:
+    """Check a leader's new successor, if it has one."""
+    earlier, successor = reign.successor, core.successor
+    reign.successor = successor
+    delays_shutdown(core, is_expected=bool(successor))
+    if not successor:
+        is_early = 2 * (core.now_ns - reign.chosen_ns) < core.config.election_ms_min * MS
+        if is_early and reign.is_healthy(core, earlier):
+            departs("HandOverEnds", f"{core.id} gave up its transfer to {earlier} too early")
+        return
+    reign.chosen_ns = core.now_ns
+    versions.uses(core, "a leadership transfer")
+    if alone and (
+        successor == core.id or successor not in core.members.voters or not reign.is_healthy(core, successor)
+    ):
+        why = (
+            f"{core.id} chose the successor {successor}, which was not another voter, had not responded "
+            "recently or needed a snapshot"
+        )
+        departs("QuorumKept", why)
+
+
+def retires(core: Raft, reign: Reign) -> None:
+    """Check that a graceful shutdown begins a transfer."""
+    reign.asked_ns = core.now_ns
+    if type(core) is Raft and not core.lacks_state:
+        for name in core.peers:
+            passes_on(core, reign, name)
 
 
 def passes_on(core: Raft, reign: Reign, peer: str) -> None:
@@ -19,12 +51,31 @@ def passes_on(core: Raft, reign: Reign, peer: str) -> None:
         departs("HandOverEnds", f"{core.id} had to stop leading, but did not let {peer} take over")
 
 
-def sent_take_over(node: Node, _send: Send, _events: Sequence[Any]) -> None:
+def delays_shutdown(core: Raft, *, is_expected: bool) -> None:
+    """Check that a graceful shutdown would wait for a transfer, and for nothing else."""
+    if core.retired == is_expected:
+        does = "not wait for its transfer" if is_expected else "wait, although no transfer is in progress"
+        departs("HandOverEnds", f"a shutdown of {core.id} would {does}")
+
+
+def sent_take_over(node: Node, send: Send, events: Sequence[Any]) -> None:
     core, reign = node.core, node.reign
     if reign is None:
         return
     reign.handed_over, reign.told_ns = True, core.now_ns
     leases.confirmed(node, reign)
+    if len(events) == 1 and reign.peers[send.to].acknowledged < node.last_index:
+        departs("HandOverEnds", f"{core.id} told {send.to} to take over before it had the whole log")
+
+
+def got_take_over(node: Node, src: str, m: TakeOver, effects: Sequence[Any], alone: bool) -> None:
+    core = node.core
+    if not alone or m.term != node.term or src != node.leader:
+        return
+    requests = [e.message for e in effects if type(e) is Send and type(e.message) is RequestVote]
+    if (core.term > m.term and all(request.asked for request in requests)) == core.lacks_state:
+        does = "campaigned without a state" if core.lacks_state else "did not campaign as its successor"
+        departs("HandOverEnds", f"{core.id} was told by {src} to take over, and {does}")
 
 
 def ticked(core: Raft, reign: Reign) -> None:

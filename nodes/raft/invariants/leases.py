@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from nodes.design_choices import unchecked
+from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Reign, is_alone
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants.violation import ViolationError, departs
 
 
 def bound(node: Node) -> None:
@@ -23,9 +24,11 @@ def bound(node: Node) -> None:
 
 
 def unbound(node: Node, does: str) -> None:
-    if node.core.now_ns < node.bound_ns and node.core.config.reads == "lease":
+    if node.core.now_ns < node.bound_ns:
         why = f"{node.core.id} {does} within one election timeout of responding to a heartbeat"
-        raise ViolationError("LeaseRespected", why)
+        if node.core.config.reads == "lease":
+            raise ViolationError("LeaseRespected", why)
+        departs("LeaseRespected", why)
 
 
 def confirmed(node: Node, reign: Reign) -> None:
@@ -49,6 +52,15 @@ def confirmed(node: Node, reign: Reign) -> None:
             else f"{core.id} would hold its read lease at a time that no majority's heartbeat responses cover"
         )
         raise ViolationError("LeaseGranted", why)
+
+
+def read_waits(core: Raft, reign: Reign) -> None:
+    """Check that a leader which lets a read wait has no lease, or one that is near its end."""
+    may_read = core.commit >= core.term_start and reign.confirmed > reign.reconfigured_round
+    is_settled = not (core.successor or core.unsettled) and core.commit >= core.configurations.latest[0]
+    lasts = 2 * (reign.lease_end_ns(core) - core.now_ns) > core.config.election_ms_min * MS
+    if may_read and is_settled and lasts and not core.lacks_state and type(core) is Raft:
+        departs("LeaseGranted", f"{core.id} let a read wait, although a majority had granted a lease")
 
 
 def _at(core: Raft, now_ns: int, guard: str) -> bool | None:

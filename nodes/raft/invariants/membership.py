@@ -1,16 +1,19 @@
-"""Invariants of the members and their changes (thesis 4)."""
+"""Invariants of the members, their changes and their addresses (thesis 4)."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.kernel import TEMPORARILY_UNAVAILABLE, Reply, Request, Trace
+from nodes.kernel import Trace
+from nodes.raft import changes
+from nodes.raft.config import MS
 from nodes.raft.configurations import Change, Configuration
 from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import leases
-from nodes.raft.invariants.observed import Node, Reign, names
+from nodes.raft.invariants import leases, versions
+from nodes.raft.invariants.observed import Cluster, Node, Reign, names, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError, departs
+from nodes.raft.messages import PreVote
 
 
 def reconfigured(node: Node, alone: bool) -> None:
@@ -25,38 +28,81 @@ def reconfigured(node: Node, alone: bool) -> None:
                 "configurations; at most one voter may change, and at most one configuration be uncommitted"
             )
             raise ViolationError("OneChange", why)
-        healthy = [name for name in after if reign.is_healthy(core, name)]
+        lag_ns = 2 * (core.config.election_ms_max + 2 * core.config.heartbeat_ms) * MS
+        healthy = [n for n in after if reign.is_healthy(core, n) and reign.peers[n].stalled_ns <= lag_ns]
         if alone and len(after) < len(before) and 2 * len(healthy) <= len(after):
             why = (
-                f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive and "
+                f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive, kept up and "
                 "had usable snapshots"
             )
             departs("QuorumKept", why)
         if alone and core.members.change is not None:
+            if node.members.change is None:  # an earlier change proves that all members have upgraded
+                versions.uses(core, "a membership change")
+            _stepped(core, reign, node.members, core.members.change)
             _tells_outcome(core, reign, node.members, core.members.change)
+            _keeps_addresses(core, node.members)
         reign.confirm(core, node.members)
-        reign.reconfigured_round = reign.round
+        reign.reconfigured_ns, reign.reconfigured_round = core.now_ns, reign.round
+        for name in core.members.learners:
+            reign.peers[name].stalled_ns = 0
+        for peer in reign.peers.values():
+            peer.wants_rest = False
         reign.owed.clear()
+    if core.id in node.members and core.id not in core.members:
+        node.cluster.left.add(core.id)
     node.members = core.members
     if reign is not None and alone:
         leases.confirmed(node, reign)
 
 
-def asked_to_remove(core: Raft, reign: Reign, request: Request, effects: Sequence[Any]) -> None:
-    """Check that a leader puts off a removal only for a reason. To a history's checkers, any request may fail."""
-    members = core.members
-    is_declined = any(type(e) is Reply and e.body.get("code") == TEMPORARILY_UNAVAILABLE for e in effects)
-    is_ready = core.version and core.commit >= max(core.term_start, core.configurations.latest[0])
-    is_known = core.sessions.has_seen(request.client, request.msg_id)
-    has_reason = core.lacks_state or core.successor or core.unsettled or is_known
-    if (
-        is_declined and is_ready and not has_reason and type(core) is Raft
-    ):  # a subclass may have further reasons
-        rest = [name for name in members.voters if name != request.body.get("member")]
-        if 2 * sum(reign.keeps_up(core, name) for name in rest) > len(rest):
-            departs(
-                "RefusalHasReason", f"{core.id} declined a removal, although a majority of {rest} kept up"
-            )
+def _stepped(core: Raft, reign: Reign, before: Configuration, change: Change) -> None:
+    """Check that a leader may take this step of a change."""
+    after, request, earlier = core.members, (change.client, change.msg_id), before.under_way
+    learner = reign.peers[change.joins]
+    joined, left = after.voters.keys() - before.voters, before.voters.keys() - after.voters
+    if earlier is not None and (earlier.client, earlier.msg_id) != request:
+        wrong = "began while another change was unfinished"
+    elif earlier is None and change.client and core.sessions.has_seen(*request):
+        wrong = "was executed again"
+    elif reign.successor and core.successor:
+        wrong = "went on during a leadership transfer"
+    elif not after.voters or left - {change.leaves} or joined - before.learners.keys():
+        wrong = f"turned {names(before)} into {names(after)}"
+    elif left and change.joins and change.joins not in after.voters:
+        wrong = f"removed {change.leaves} before {change.joins} had a vote"
+    elif joined and _lags(core, reign.copy_of(core, change.joins), before):
+        wrong = f"gave {change.joins} a vote before it had caught up"
+    elif (
+        before.learners.keys() - after.learners - joined
+        and learner.chunk is None
+        and timeouts_since(core, reign.reconfigured_ns) < changes.PATIENCE / 2
+    ):
+        wrong = f"gave up on {change.joins} too early"
+    else:
+        return
+    departs("ChangeInSteps", f"at {core.id}, {change.kind} {wrong}")
+
+
+def _lags(core: Raft, index: int, members: Configuration) -> bool:
+    """Return whether a log up to ``index`` lacks a configuration, or an entry that is two election timeouts old."""
+    log = core.log
+    age_ms = log.last_time - log[min(max(index, log.start) + 1, log.last_index)].time
+    return index < _logged_at(core, members) or age_ms > 2 * core.config.election_ms_max
+
+
+def _keeps_addresses(core: Raft, before: Configuration) -> None:
+    """Check that a step of a change loses no address. A node that joins later has only the log to go by."""
+    known = before.voters | before.learners
+    for name, address in (core.members.voters | core.members.learners).items():
+        if not address and known.get(name, core.configurations.book.get(name)):
+            departs("Reachable", f"{core.id} left the address of {name} out of a configuration")
+
+
+def _logged_at(core: Raft, members: Configuration) -> int:
+    """Return the index of a configuration's entry; 1 if it was compacted."""
+    log = core.log
+    return next((index for index in range(log.last_index, log.start, -1) if log[index].members == members), 1)
 
 
 def _tells_outcome(core: Raft, reign: Reign, before: Configuration, change: Change) -> None:
@@ -93,19 +139,51 @@ def reported_removal(node: Node, peer: str, index: int) -> None:
         )
 
 
+def tells_removed(core: Raft, candidate: str, effects: Sequence[Any]) -> None:
+    """Check that a candidate outside the cluster learns of that. It would campaign for ever."""
+    is_applied = core.members.change is not None and core.configurations.latest[0] <= core.commit
+    notice = sent(effects, candidate, PreVote)
+    if is_applied and not core.lacks_state and not (notice and notice.removed):
+        departs("RemovalIsTrue", f"{core.id} did not tell the candidate {candidate} that it was removed")
+
+
+def leaving(core: Raft) -> set[str]:
+    """Return the other voters whose removal may be uncommitted. One of them may have the only state."""
+    at = core.configurations.latest[0]
+    before = core.configurations.at(at - 1)[1].voters if at > core.commit else ()
+    return {name for name in before if name != core.id and name not in core.members}
+
+
 def latest_members(core: Raft) -> None:
     log, members = core.log, core.members
     at = next((index for index in range(log.last_index, log.start, -1) if log[index].members), log.start)
     latest = (at > log.start and log[at].members) or core.configurations.at(log.start)[1]
+    if max(core.configurations.latest[0], core.commit) != max(at, core.commit):
+        departs(
+            "LatestMembers",
+            f"{core.id} dated its last configuration to index {core.configurations.latest[0]}, unlike its log",
+        )
     if members is not latest and names(members) != names(latest):
         why = (
             f"{core.id} used the configuration (voters, learners) = {names(members)}, but the latest one "
             f"in its log was {names(latest)}"
         )
         raise ViolationError("LatestMembers", why)
+    if set(core.peers) < {*members.voters, *members.learners} - {core.id}:
+        departs("LatestMembers", f"{core.id} had only the peers {core.peers} in {names(members)}")
     if core.quorum != len(members.voters) // 2 + 1:
         why = f"{core.id} treated {core.quorum} nodes as a majority of {sorted(members.voters)}"
         raise ViolationError("LatestMembers", why)
+
+
+def reaches(cluster: Cluster, core: Raft, peer: str) -> None:
+    """Check that a response can be delivered, whatever this node's log lists (4.1). Removed nodes are exempt."""
+    if not core.configurations.book or core.address(peer) or peer in cluster.left:
+        return
+    if core.id in cluster.founders and peer in core.configurations.book and peer not in core.members:
+        return  # the host has had its address since the start
+    if peer in cluster.nodes and peer in cluster.nodes[peer].members:
+        departs("Reachable", f"{core.id} tried to respond to {peer} without knowing that node's address")
 
 
 def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:

@@ -12,21 +12,21 @@ import msgspec
 from nodes.declarations import Declaration, agreed, never_decreases
 from nodes.invariants.declared import WATCHES, Step
 from nodes.invariants.tables import Tables
-from nodes.kernel import Send
+from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import TABLE_LIMITS as CORE_LIMITS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.log import TABLE_LIMITS as LOG_LIMITS
-from nodes.raft.messages import InstallSnapshot
+from nodes.raft.messages import HeartbeatReply, InstallSnapshot
 from nodes.raft.reads import TABLE_LIMITS as READS_LIMITS
 from nodes.raft.service import MEMBERS
 
 M = TypeVar("M")
 
 KEPT_MAX = 2_000
-"""how many unanswered requests are remembered, and the longest log for a trial restart"""
+"""how many records and unanswered requests are remembered"""
 SAMPLED = 5
 """A trial costs as much as dozens of steps. In a situation that most runs reach, one in this many is made."""
 
@@ -59,11 +59,38 @@ class Peer(msgspec.Struct, gc=False):
     damaged_ns: int = LONG_AGO
     """when it last voted or responded to a heartbeat, and when it last reported that it has no state"""
     was_damaged: bool = False
+    excused_ns: int = LONG_AGO
+    """until when a large message explains its silence"""
+    stalled_ns: int = 0
+    """for how long it has lagged without storing anything, not counting the leader's own pauses"""
+    report: HeartbeatReply | None = None
+    """its first response to a heartbeat"""
+    has_replied: bool = False
+    """whether any ``HeartbeatReply`` has arrived. One that belongs to no round reports no version"""
+    neglected: int = 0
+    needy_ns: int = 0
+    """at how many ticks it responded and lagged since it last got or stored anything, and the first's time"""
+    counted_round: int = 0
+    """only a response to a later round counts towards ``neglected``"""
     chunk: InstallSnapshot | None = None
     """the chunk that it was sent last"""
     needs_other_chunk: bool = False
     useless_chunks: int = 0
     """whether it has since reported that it has or cannot use that chunk, and how often it got it again anyway"""
+    joins: bool = False
+    """whether it can join chunks that are cut"""
+    chunk_ns: int = LONG_AGO
+    wants_rest: bool = False
+    """when it was first sent ``chunk``, and whether nothing since has been a reason to begin another snapshot"""
+    has_transfer: bool = False
+    """whether the transfer of ``chunk`` still goes on. The next one may begin with an equal chunk"""
+    acknowledged_ns: int = LONG_AGO
+    """when it last acknowledged entries or a chunk, even as a repetition"""
+    needs_compacted: bool = False
+    """whether it has rejected the first entries that the leader had"""
+    payload: object = None
+    copies: int = 0
+    """which entries or chunk it was sent last, and how often since it last confirmed anything"""
 
 
 class Reign:
@@ -85,7 +112,9 @@ class Reign:
         """(client, msg_id) -> (body, ``round``, the cluster's commit index) at the arrival of each waiting copy"""
         self.routes: dict[tuple[str, int], set[str | None]] = {}
         """(client, msg_id) -> the peers that wait for the response, and None for the client itself"""
-        self.since_ns = core.now_ns
+        self.served: list[tuple[str, int]] = []
+        """the writes that were responded to in this step"""
+        self.since_ns = self.reconfigured_ns = self.ticked_ns = core.now_ns
         self.reconfigured_round = 0
         self.successor = ""
         self.asked_ns = self.chosen_ns = self.told_ns = LONG_AGO
@@ -112,6 +141,10 @@ class Reign:
         is_current = peer.round > self.reconfigured_round and peer.acknowledged == core.log.last_index
         return is_current and not peer.was_damaged and self.is_healthy(core, name)
 
+    def time_ms(self, core: Raft) -> int:
+        """Return the cluster's time, if it has run since the last entry. Rounding may add 1 ms."""
+        return self.stamp[0] + (core.now_ns - self.stamp[1]) // MS
+
     def copy_of(self, core: Raft, name: str) -> int:
         """Return the last index that a member is known to have stored in this term."""
         return self.stored if name == core.id else self.peers[name].acknowledged
@@ -136,11 +169,32 @@ class Reign:
 
 
 class Relayed(msgspec.Struct, gc=False):
-    """A request that a follower has forwarded and not responded to, with its last arrival and last copy."""
+    """A request that a follower has forwarded and not responded to, with its first and last arrival and last copy."""
 
     body: dict[str, Any]
+    first_ns: int
     arrived_ns: int
     sent_ns: int
+
+
+class Records(msgspec.Struct):
+    """A disk's records (``kernel.Compaction``): those ``before`` its last snapshot began, and those ``since``."""
+
+    before: list[Any] | None = None
+    """None if they were too many to remember"""
+    since: list[Any] = []
+    summary: list[Any] = []
+    """the unfinished snapshot"""
+    after_damage: list[list[Any]] = []
+    """what may be left of ``before`` if snapshots are damaged"""
+
+    def write(self, write: Persist) -> None:
+        if write.compacts in ("begins", "whole"):
+            self.before = None if self.before is None else self.before + self.since
+            self.since, self.summary, self.after_damage = [], [], [[]]
+        (self.summary if write.compacts in ("goes on", "whole") else self.since).extend(write.records)
+        if write.compacts in ("ends", "whole"):
+            self.after_damage, self.before = [self.before or []], self.summary
 
 
 class Disk:
@@ -158,10 +212,10 @@ class Disk:
         self.log_writes: deque[tuple[int, int, int, int]] = deque()
         """(token, first index, last index, the node's term) of the writes that are not yet durable"""
         self.is_compacting = False
-        self.since_snapshot: int | None = None
-        """how many records it has logged since its last snapshot began; None before its first"""
-        self.has_untried_snapshot = False
-        """whether a snapshot has begun or ended since the last trial restart without one"""
+        self.records: Records | None = None
+        """None while they are too many to remember"""
+        self.chunk_tokens: deque[int] = deque((0, 0), maxlen=2)
+        """the writes of the last two chunks"""
         self.compacted = core.commit, core.log.bytes_at(max(core.commit, core.log.start))
         """the commit index at the last snapshot, and the log's cumulative size there"""
 
@@ -171,35 +225,46 @@ class Node:
 
     def __init__(self, cluster: Cluster, core: Raft) -> None:
         self.cluster, self.core = cluster, core
+        self.founders = core.configurations._founders
+        cluster.founders.update(self.founders)
+        cluster.is_upgraded |= core.version > 0
         self.term, self.vote, self.role = core.term, core.vote, core.role
         self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
         self.machine, self.log, self.leader = core.machine, core.log, core.leader
+        self.figures = core.machine.figures
         self.disk = Disk(core)
+        self.timers: set[str] = set()
         self.heard_ns = core.now_ns
         """when it started, or last got a message from a leader"""
         self.bound_ns = LONG_AGO
         """until when it has promised a leader to support no other"""
         self.reign: Reign | None = None
         self.version = core.version
+        self.beat = (0, 0)
+        """the term and the cluster's time in the last heartbeat"""
+        self.arrivals: dict[tuple[str, int], set[tuple[int, int]]] = {}
+        """(client, msg_id) -> ``beat`` at the arrival of each copy"""
         self.started: set[tuple[str, int]] = set()
         """the writes and transfers that it has appended or forwarded, and not responded to"""
-        self.download_term = 0
-        """the term in which it last acknowledged a chunk; 0 once that snapshot is installed or abandoned"""
+        self.chunk = (0, 0, 0)
+        """(term, index, number) of the last chunk of a snapshot that it acknowledged"""
         self.chunks: dict[tuple[int, int], int] = {}
         """(term, index) of a snapshot -> up to which number its chunks have arrived in order"""
         self.download: list[InstallSnapshot] = []
         """the first and the latest chunk of a snapshot that it has taken"""
         self.relayed: dict[tuple[str, int], Relayed] = {}
+        self.supporters: tuple[type, int, set[str]] | None = None
+        """``Vote`` or ``PreVote``, the term that it last asked for, and whose consent has arrived since"""
         self.removed_at = 0
         """the highest index in a notice of its removal, since it last heard a leader"""
         self.busy_ns = LONG_AGO
         """until when the large messages that were announced by it or to it may take"""
+        self.longest_pause_ns = 0
+        """the longest time that one of them may take"""
+        self.announced: dict[str, int] = {}
+        """peer -> the ms that it has announced for a large message that it has not sent yet"""
         self.needs_restart = self.needs_deliveries = False
         """whether a trial follows this step (restarts.py, other_terms.py)"""
-
-    def expect_pause(self, pause_ms: int) -> None:
-        """Note the announcement of a large message."""
-        self.busy_ns = max(self.busy_ns, self.core.now_ns) + pause_ms * MS
 
     def sample_restart(self, *circumstances: object) -> None:
         """Ask for a trial restart the 1st, 8th, 64th... time that the run is in these circumstances."""
@@ -218,6 +283,11 @@ class Cluster:
         self.matched: dict[tuple[str, int], int] = {}
         """(follower, term) -> the last index that it acknowledged, even if a crash kept the message from leaving"""
         self.commit = 0
+        self.founders: set[str] = set()
+        self.left: set[str] = set()
+        """the nodes that have seen their own removal"""
+        self.is_upgraded = False
+        """whether any node has left protocol version 0"""
         self.executed: dict[str, tuple[int, int]] = {}
         """client -> its last msg_id that was executed, and the log's time then; least recent first"""
         self._counts: dict[object, int] = {}

@@ -13,7 +13,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from nodes.kernel import Now, Receive, Send, Trace
-from nodes.raft.core import CANDIDATE, Raft
+from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, is_sampled, sent
 from nodes.raft.invariants.violation import ViolationError, departs, supposing
 from nodes.raft.messages import (
@@ -40,11 +40,11 @@ def try_out(node: Node, now: Now) -> None:
     """Deliver the messages if the node is the first of its run in such a situation."""
     core = node.core
     node.needs_deliveries = False
-    is_receiving = len(node.download) > 1 and node.download_term == core.term and core.leader is not None
+    is_receiving = len(node.download) > 1 and node.chunk[0] == core.term and core.leader is not None
     # A subclass may share state with other objects. An unsettled leader may act on any event.
     if type(core) is not Raft or core.log.last_index > ENTRIES_MAX or (node.reign and core.unsettled):
         return
-    if not is_receiving and (core.term < 2 or not (core.leader or core.pre_votes or core.role is CANDIDATE)):
+    if not is_receiving and (core.term < 2 or not (core.leader or node.supporters)):
         return
     is_sending = node.reign is not None and any(peer.chunk for peer in node.reign.peers.values())
     situation = core.role, core.leader is None, is_sending, is_receiving, core.term < 2

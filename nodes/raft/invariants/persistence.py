@@ -8,20 +8,22 @@ from typing import Any
 from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import clients, leases, membership, snapshots
-from nodes.raft.invariants.observed import TERM, VOTE, Cluster, Node
-from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.invariants import bookkeeping, clients, leases, membership, snapshots
+from nodes.raft.invariants.observed import KEPT_MAX, TERM, VOTE, Cluster, Node, Records
+from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Entries, HardState
 
 
-def written(node: Node, write: Persist) -> None:
+def written(node: Node, write: Persist, alone: bool) -> None:
     core, disk = node.core, node.disk
-    if write.compacts == "begins":
-        disk.since_snapshot = 0
-    if disk.since_snapshot is not None and write.compacts != "goes on":
-        disk.since_snapshot += len(write.records)
+    if disk.records is None and write.compacts == "begins":
+        disk.records = Records()
+    if disk.records is not None:
+        disk.records.write(write)
+        if len(disk.records.since) > KEPT_MAX:
+            disk.records = None
     if write.compacts:
-        snapshots.written(node, write)
+        snapshots.written(node, write, alone)
         return
     for record in write.records:
         if type(record) is Entries:
@@ -38,9 +40,10 @@ def written(node: Node, write: Persist) -> None:
             disk.log_writes.append((write.token, first, last, core.term))
             if first <= node.last_index or [entry for entry in entries if entry.members]:
                 membership.latest_members(core)
+                bookkeeping.log_sizes(core)
                 node.sample_restart("entries", first <= node.last_index, disk.is_compacting)
             if node.reign is not None and entries[0].term == node.reign.term:
-                clients.appended(node, node.reign, record)
+                clients.appended(node, node.reign, record, alone)
         elif type(record) is HardState:
             disk.hard, disk.hard_token = (record.term, record.vote), write.token
             disk.version = record.version
@@ -67,10 +70,12 @@ def synced(node: Node, token: int) -> None:
 
 
 def stored(node: Node, token: int) -> None:
-    disk, reign = node.disk, node.reign
+    core, disk, reign = node.core, node.disk, node.reign
     disk.stored = token
     if disk.hard_writes:
         synced(node, token)
+    if disk.is_compacting:
+        snapshots.goes_on(core, token)
     while disk.log_writes and disk.log_writes[0][0] <= token:
         _, _, last, term = disk.log_writes.popleft()
         if reign is not None and term == reign.term:
@@ -121,6 +126,8 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
         )
     if before.disk.acknowledged[0] == core.term:  # those that waited for the other entries may not have left
         node.disk.acknowledged = min(before.disk.acknowledged, (core.term, kept))
+    if not before.disk.hard_writes and core.version < before.version:
+        departs("VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart")
     if core.commit < core.log.start:
         raise ViolationError("LogKept", f"{core.id} restarted with a gap between its state and its log")
     if before.bound_ns != LONG_AGO:  # a node cannot tell for how long it was down

@@ -6,30 +6,43 @@ some steps in each set of circumstances.
 
 from __future__ import annotations
 
-from nodes.description import Host
-from nodes.kernel import Now, Receive
+from collections.abc import Callable
+from typing import Any
+
+from nodes.kernel import Now, Receive, Start
 from nodes.raft.core import Raft
 from nodes.raft.invariants import membership, snapshots
-from nodes.raft.invariants.observed import KEPT_MAX, Node, names, sent
+from nodes.raft.invariants.observed import Node, names, sent
 from nodes.raft.invariants.violation import ViolationError, supposing
 from nodes.raft.messages import RequestVote, Vote
 
 
-def try_out(node: Node, host: Host, now: Now) -> None:
-    """Restart with an intact disk, and with one whose snapshots are damaged."""
-    core, since_snapshot = node.core, node.disk.since_snapshot
-    if core.log.last_index - core.log.start > KEPT_MAX:
+def try_out(node: Node, restart: Callable[[list[Any]], Raft], now: Now) -> None:
+    """Restart with an intact disk, without the last snapshot, and without any."""
+    core, records = node.core, node.disk.records
+    node.needs_restart = False
+    if records is None:
         return
-    records = host.written
-    with supposing(f"{core.id} restarted now"):
-        trial = host.restarted(records)
-        _compare(node, trial, now)
-        if trial.lacks_state and not core.lacks_state:
-            raise ViolationError("SameState", "it would find no snapshot that its log continues")
-    if since_snapshot and node.disk.has_untried_snapshot:
-        node.disk.has_untried_snapshot = False
+    if records.before is not None:
+        with supposing(f"{core.id} restarted now"):
+            trial = restart(records.before + records.since)
+            _compare(node, trial, now)
+            if trial.lacks_state and not core.lacks_state:
+                raise ViolationError("SameState", "it would find no snapshot that its log continues")
+    for before in records.after_damage:
         with supposing(f"{core.id} restarted now with damaged snapshots"):
-            _compare(node, host.restarted(records[-since_snapshot:]), now)
+            _compare(node, restart(before + records.since), now)
+    records.after_damage = []
+
+
+def plain_raft(node: Node, now: Now, records: list[Any]) -> Raft:
+    """Start a ``Raft`` in place of a node's own class, whose arguments only its host knows."""
+    core = node.core
+    trial = Raft(core.id, node.founders, core.config)
+    for name in ("machine_type", "first_version", "last_version"):
+        setattr(trial, name, getattr(core, name))
+    trial.handle(Start(tuple(records), None, core.configurations.book), now)
+    return trial
 
 
 def _compare(node: Node, trial: Raft, now: Now) -> None:

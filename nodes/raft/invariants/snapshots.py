@@ -7,14 +7,23 @@ from typing import Any
 
 from nodes.kernel import Persist
 from nodes.raft.configurations import Configuration
-from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import membership
-from nodes.raft.invariants.observed import CONFIGURATION, DATA, Cluster, Node, is_sampled, names
+from nodes.raft.core import LEADER, PATIENCE, Raft
+from nodes.raft.invariants import bookkeeping, membership, versions
+from nodes.raft.invariants.observed import (
+    CONFIGURATION,
+    DATA,
+    Cluster,
+    Node,
+    Reign,
+    is_sampled,
+    names,
+    timeouts_since,
+)
 from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import Beginning, Snapshot
 
 
-def written(node: Node, write: Persist) -> None:
+def written(node: Node, write: Persist, alone: bool) -> None:
     """Check a write that belongs to a snapshot."""
     core, disk = node.core, node.disk
     for record in write.records:
@@ -23,17 +32,15 @@ def written(node: Node, write: Persist) -> None:
         if members is not None or (type(record) is Snapshot and record.number == 1):
             describes_commit(core, record)
     if write.compacts == "begins":
-        if core.snapshots.incoming is None:  # its own snapshot replaces the one that it was receiving
-            node.download_term = 0
-        disk.compacted = core.commit, core.log.bytes_at(core.commit)
-        same_state(node.cluster, core)
+        _begins(node, alone)
+    elif write.compacts == "goes on":
+        disk.chunk_tokens.append(write.token)
     elif write.compacts == "ends":
         if write.records:  # a leader's snapshot replaces the log
             disk.log_writes.append((write.token, 0, 0, 0))
-            disk.last_index, node.download_term = max(core.log.last_index, write.records[0].index), 0
+            disk.last_index, node.chunk = max(core.log.last_index, write.records[0].index), (0, 0, 0)
         closed(core)
     if write.compacts != "goes on":
-        disk.has_untried_snapshot = True
         at, is_own = (
             core.configurations.latest[0],
             core.snapshots.incoming is None and core.machine is node.machine,
@@ -44,7 +51,24 @@ def written(node: Node, write: Persist) -> None:
             node.sample_restart(
                 write.compacts, is_own, is_interrupted, has_tail, at > 0, at > core.commit, core.lacks_state
             )
+        if node.needs_restart:
+            bookkeeping.log_sizes(core)
     disk.is_compacting = write.compacts != "ends"
+
+
+def _begins(node: Node, alone: bool) -> None:
+    core, held = node.core, node.core.snapshots
+    versions.cluster_uses(node, "a snapshot")
+    if held.incoming is None:  # it replaces the one that the node was receiving
+        if alone and node.chunk[0] == core.term and node.chunk[1] > core.log.last_index:
+            departs(
+                "RepairAdvances", f"{core.id} abandoned its leader's snapshot for an older one of its own"
+            )
+        node.chunk = 0, 0, 0
+    elif held.saving is not None:
+        departs("NothingLeft", f"{core.id} wrote its own snapshot and its leader's at once")
+    node.disk.compacted = core.commit, core.log.bytes_at(core.commit)
+    same_state(node.cluster, core)
 
 
 def describes_commit(core: Raft, record: Snapshot | Beginning) -> None:
@@ -70,9 +94,17 @@ def installed(node: Node, events: Sequence[Any]) -> None:
         raise ViolationError(
             "LogKept", f"{core.id} lost entries that followed the snapshot at index {core.commit}"
         )
+    if core.lacks_state:
+        departs("RepairAdvances", f"{core.id} installed a snapshot, but still counted as damaged")
     same_state(node.cluster, core)
     membership.latest_members(core)
     node.log, node.disk.compacted = log, (core.commit, log.bytes_at(core.commit))
+
+
+def goes_on(core: Raft, stored: int) -> None:
+    """Check that an unfinished snapshot waits for a write or for a chunk. Until it ends, the old log stays."""
+    if stored >= core.token and core.snapshots.incoming is None:
+        departs("WorkFinished", f"{core.id} stopped writing its snapshot before the end")
 
 
 def closed(core: Raft) -> None:
@@ -95,9 +127,11 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
         departs("LogBounded", f"{core.id} kept a session for more than twice its lifetime")
     if commit <= entries_max and end <= bytes_max:
         return
-    entries, size = commit - log.start, log.bytes_between(log.start, commit)
-    leads = node.role is LEADER or node.reign is not None  # it may keep what a follower lacks
-    if (entries > entries_max or size > bytes_max) and not leads:
+    needed = commit
+    if node.role is LEADER or node.reign is not None:  # it may keep what a follower lacks
+        needed = _needed(node, node.reign) if len(events) == 1 and node.reign else log.start
+    entries, size = needed - log.start, log.bytes_between(log.start, needed)
+    if entries > entries_max or size > bytes_max:
         why = f"{core.id} kept too many applied log entries in memory ({entries} entries, {size} bytes)"
         departs("LogBounded", why)
     held = core.snapshots
@@ -108,6 +142,26 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
             "LogBounded",
             f"{core.id} took no snapshot, although its log had grown by {entries} entries, {size} bytes",
         )
+
+
+def _needed(node: Node, reign: Reign) -> int:
+    """Return the index after which a leader may keep entries: for a follower that responds and is not far behind."""
+    core, log = node.core, node.core.log
+    needed = core.commit
+    for name, progress in core.followers.items():
+        peer = reign.peers[name]
+        is_gone = timeouts_since(core, max(peer.active_ns, node.busy_ns)) > PATIENCE + 1
+        index = max(log.start, min(progress.match, core.commit))
+        if peer.chunk is not None:
+            needed = min(needed, index, peer.chunk.piece.index)
+        elif not is_gone and not is_far_behind(core, index):
+            needed = min(needed, index)
+    return max(log.start, needed)
+
+
+def is_far_behind(core: Raft, index: int) -> bool:
+    """Return whether the applied entries after ``index`` cost far more than a new snapshot."""
+    return core.log.bytes_between(index, core.commit) > 2 * (core.config.log_bytes_max + core.snapshots.bytes)
 
 
 def same_state(cluster: Cluster, core: Raft) -> None:

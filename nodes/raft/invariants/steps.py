@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from nodes import kernel
 from nodes.description import WatchesHosts, WatchesSyncs
 from nodes.invariants.declared import Step
 from nodes.kernel import (
+    CancelTimer,
     Persist,
     Receive,
     Reply,
     Request,
     Send,
+    SetTimer,
+    Start,
     Stored,
     Timer,
+    Trace,
 )
 from nodes.raft.core import LEADER, Raft
 from nodes.raft.invariants import (
@@ -31,8 +36,10 @@ from nodes.raft.invariants import (
     persistence,
     replication,
     restarts,
+    versions,
 )
-from nodes.raft.invariants.observed import Cluster, Node
+from nodes.raft.invariants.observed import Cluster, Node, Records
+from nodes.raft.invariants.violation import departs
 from nodes.raft.messages import (
     Append,
     Appended,
@@ -53,7 +60,7 @@ from nodes.raft.messages import (
 class RaftState(WatchesHosts, WatchesSyncs):
     """Raft's step invariants for one run. They end when a node has lost its disk, which Raft does not tolerate.
 
-    Timers and trial restarts need ``hosts``, which a Raft that is embedded in another core does not have.
+    They follow timers and writes in the core's own effects, so they also apply to a Raft inside another core.
     """
 
     def __init__(self) -> None:
@@ -97,10 +104,13 @@ class RaftState(WatchesHosts, WatchesSyncs):
                 persistence.stored(node, event.token)
             elif kind is Timer:
                 timer = event.name
+                node.timers.discard(timer)
             elif kind is Request:
                 clients.requested(node, event, effects, alone)
-            elif event is None and reign is not None:  # a graceful shutdown
-                reign.asked_ns = core.now_ns
+            elif kind is Start:
+                node.disk.records = Records([], list(event.recovered))
+            elif event is None and reign is not None:
+                hand_over.retires(core, reign)
 
         for effect in effects:
             kind = type(effect)
@@ -108,41 +118,59 @@ class RaftState(WatchesHosts, WatchesSyncs):
                 check = _SENT.get(type(effect.message))
                 if check is not None:
                     check(node, effect, events)
+            elif kind is Trace:
+                continue
+            elif kind is SetTimer:
+                node.timers.add(effect.name)
             elif kind is Persist:
-                persistence.written(node, effect)
+                persistence.written(node, effect, alone)
                 if not effect.sync:
                     persistence.unsynced(core, effect, effects)
             elif kind is Reply:
                 if alone and reign is None:
                     forwarding.replied(node, before, effect, events[0])
                 clients.answered(node, effect.client, effect.msg_id, effect.body, None)
+            elif kind is CancelTimer:
+                node.timers.discard(effect.name)
 
         if core.commit != node.commit or core.machine is not node.machine:
             replication.committed(node, events)
         if core.members is not node.members:
             membership.reconfigured(node, alone)
+        if core.version != node.version:
+            versions.upgraded(node, events)
         if reign is not None:
+            if reign.served:
+                clients.served(core, reign)
+            if "heartbeat" not in node.timers:
+                departs("TimerRuns", f"{name} was the leader, but had no heartbeat timer")
+            if core.pre_votes is not None:
+                departs("VotesGiven", f"{name} was the leader, but still had a set of pre-votes")
             if core.hand_over.successor != reign.successor:
-                reign.successor, reign.chosen_ns = core.successor, core.now_ns
+                hand_over.chosen(core, reign, alone)
             if timer == "heartbeat" and alone:
                 obligations.ticked(node, reign)
-        elif core.leader is None or timer or core.removed:
-            elections.waits(node, timed_out=alone and timer == "election")
-        if (timer or core.leader is None or core.leader != node.leader) and name in self.hosts:
-            elections.has_timer(core, self.hosts[name].timers)
+        elif core.leader is None or timer or core.removed or "election" not in node.timers:
+            elections.waits(node, effects, timed_out=alone and timer == "election")
         if core.leader != node.leader or core.term != node.term or core.vote != node.vote:
             if alone and before is not None and reign is None:
-                obligations.stepped_down(node, before, effects)
+                obligations.stepped_down(node, before, effects, at_tick=timer == "heartbeat")
+            forwarding.leader_changed(node, alone)
             elections.voted(node)
             node.needs_deliveries = True
-        node.role, node.last_index, node.version = core.role, core.log.last_index, core.version
+        node.role, node.last_index = core.role, core.log.last_index
         if timer or (reign is None and type(given) is Stored):  # a follower's timer seldom fires
             cluster.tables.tick(core, Step(name, given, now.monotonic_ns), len(cluster.nodes))
-        if node.needs_restart and name in self.hosts:
-            node.needs_restart = False
-            restarts.try_out(node, self.hosts[name], now)
+        if node.needs_restart:
+            restarts.try_out(node, partial(self.restarted, name, now), now)
         if node.needs_deliveries:
             other_terms.try_out(node, now)
+
+    def restarted(self, name: str, now: kernel.Now, records: list[Any]) -> Raft:
+        """Return a new Raft of the node ``name`` that has started from ``records``."""
+        if name not in self.hosts:
+            return restarts.plain_raft(self._cluster.nodes[name], now, records)
+        return self.hosts[name].restarted(records)
 
 
 _WITH_SENDERS_TERM = {Heartbeat, HeartbeatReply, Append, Appended, InstallSnapshot, Vote, PreVote}
@@ -151,14 +179,17 @@ _WITH_SENDERS_TERM = {Heartbeat, HeartbeatReply, Append, Appended, InstallSnapsh
 _RECEIVED: dict[type, Callable[[Node, str, Any, Sequence[Any], bool], None]] = {
     RequestPreVote: elections.asked,
     RequestVote: elections.asked,
-    PreVote: elections.got_pre_vote,
+    PreVote: elections.got_vote,
+    Vote: elections.got_vote,
     Heartbeat: heartbeats.got_heartbeat,
     HeartbeatReply: heartbeats.got_reply,
     Append: replication.got_append,
     Appended: replication.got_appended,
+    TakeOver: hand_over.got_take_over,
     InstallSnapshot: chunks.got_chunk,
     SnapshotArrived: chunks.got_snapshot_arrived,
     Forward: clients.got_forward,
+    Forwarded: forwarding.got_forwarded,
 }
 """Each gets the node, the sender, the message, the step's effects, and whether the message was its only event."""
 

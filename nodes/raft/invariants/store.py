@@ -1,4 +1,4 @@
-"""Applies the rules of the key-value store to Raft."""
+"""Applies the rules of the key-value store to Raft. refusals.py compares errors with a node's own data."""
 
 from __future__ import annotations
 

@@ -40,6 +40,10 @@ def backlog():
     play(*writes(9), "drop n0>n2", 800, **limits)
 
 
+def large_value():
+    play(f"request n0 c:1 write key=x value={'x' * 70_000}", "settle")
+
+
 def transfer():
     play("request n0 c:1 transfer_leadership", "drop n0>*", 800, "request n0 c:2 transfer_leadership", 10)
 
@@ -58,6 +62,15 @@ def removal_during_round():
         10,
         nodes=4,
     )
+
+
+def removal_with_stalled_voter():
+    cluster = Checked(3).boot()
+    cluster.script(*writes(1), "settle n0 n1")
+    for _ in range(20):  # n2 responds, but its disk hangs
+        cluster.advance(50)
+        cluster.script("deliver *>*", "deliver *>*")
+    cluster.do("request n0 c:1 remove_member member=n1")
 
 
 def interrupted_snapshot():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from msgspec.structs import replace
@@ -17,15 +17,15 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.description import builder
-from nodes.kernel import Receive, Reply, Request, Send, Trace
+from nodes.kernel import Receive, Reply, Request, Send, Start, Trace
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
 from nodes.raft.invariants import ViolationError
-from nodes.raft.messages import Forwarded, Vote
+from nodes.raft.messages import Forwarded, RequestPreVote, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
 from tests.nodes.raft.paper.members import Checked
-from tests.sample_size import seeds
+from tests.sample_size import seeds, sized
 
 SEEDS_MAX = 100
 SESSION_MS = 1000
@@ -57,6 +57,11 @@ class LosesItsLastEntry(Raft):
     def _on_start(self, event):
         super()._on_start(event)
         self.log.truncate(max(self.commit, self.log.last_index - 1))
+
+
+class WantsALongerLog(Raft):
+    def _is_up_to_date(self, last_index, last_term):
+        return (last_term, last_index) > (self.log.last_term, self.log.last_index)
 
 
 class CountsAllVotes(Raft):
@@ -111,9 +116,43 @@ class HearsNoLeader(Raft):
         return False
 
 
+class YieldsToAnyCandidate(Raft):
+    def _on_request_pre_vote(self, src, m):
+        super()._on_request_pre_vote(src, m)
+        self._reset_election_timer()
+
+
 class StandsOnlyOnce(Raft):
     def _may_stand(self):
         return not self.term
+
+
+class KnowsNoAddresses(Raft):
+    def address(self, _name):
+        return ""
+
+
+class IgnoresRejections(Raft):
+    def _on_appended(self, src, m):
+        if m.ok or m.term > self.term:
+            super()._on_appended(src, m)
+
+
+class ReportsFewerChunks(Raft):
+    def _on_install_snapshot(self, src, m):
+        super()._on_install_snapshot(src, m)
+        if type(self._out[-1].message) is SnapshotArrived:
+            self._out.append(Send(src, SnapshotArrived(m.term, m.piece.index, 1)))
+
+
+class TrustsEveryPeer(Raft):
+    def _can_take_over(self, _peer):
+        return True
+
+
+class NeverUpgrades(Raft):
+    def _upgrade_protocol(self, version):
+        pass
 
 
 class NeverCompacts(Raft):
@@ -131,6 +170,12 @@ class FastTime(Raft):
         return 2 * super()._cluster_ms()
 
 
+class ForwardsWithoutTime(Raft):
+    def _forward(self, client, msg_id, body):
+        self.leader_ms = 0
+        super()._forward(client, msg_id, body)
+
+
 class AcceptsOldCopies(Raft):
     def _on_forward(self, src, m):
         self._on_request(m.client, m.client_msg_id, m.body, src)
@@ -139,6 +184,11 @@ class AcceptsOldCopies(Raft):
 class FailsDefinitely(Raft):
     def _answer(self, client, msg_id, reply, origin):
         super()._answer(client, msg_id, reply | {"code": 11} if reply.get("code") == 0 else reply, origin)
+
+
+class AnswersTheFirstCopy(Raft):
+    def _await_commit(self, client, msg_id, origin):
+        pass
 
 
 class UnindexedLeases(Claims):
@@ -152,7 +202,10 @@ NeverExpires = with_claims(UnindexedLeases)
 
 FIRST = {
     KeepsItsTerm: 11,
+    ReportsFewerChunks: 27,
+    TrustsEveryPeer: 15,
     AcceptsOldCopies: 82,
+    AnswersTheFirstCopy: 28,
 }
 
 
@@ -163,6 +216,7 @@ FIRST = {
         ("StaleRejected", IgnoresStaleCandidates),
         ("VoteKept", ForgetsItsVote),
         ("LogKept", LosesItsLastEntry),
+        ("VoteDeserved", WantsALongerLog),
         ("VotesGiven", CountsAllVotes),
         ("TimerRuns", TicksOnce),
         ("DurableFirst", bugs.AcknowledgesBeforeSync),
@@ -175,12 +229,20 @@ FIRST = {
         ("ReadConfirmed", bugs.EarlierRound),
         ("LeaseGranted", LongLease),
         ("LeaseRespected", HearsNoLeader),
+        ("TimerRuns", YieldsToAnyCandidate),
         ("TimerRuns", StandsOnlyOnce),
+        ("Reachable", KnowsNoAddresses),
+        ("RepairAdvances", IgnoresRejections),
+        ("RepairAdvances", ReportsFewerChunks),
+        ("QuorumKept", TrustsEveryPeer),
+        ("VersionAgreed", NeverUpgrades),
         ("LogBounded", NeverCompacts),
         ("LatestMembers", StoresNoVoters),
         ("TimeFlows", FastTime),
+        ("CopiesExpire", ForwardsWithoutTime),
         ("CopiesExpire", AcceptsOldCopies),
         ("RefusalIsFinal", FailsDefinitely),
+        ("RoutesAnswered", AnswersTheFirstCopy),
         ("BoardConsistent", NeverExpires),
     ],
 )
@@ -201,6 +263,25 @@ def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant,
         if invariant in failed:
             return
     pytest.fail(f"only {sorted(failed)} failed")
+
+
+class StepsBackOneEntry(Raft):
+    def _retry_after(self, m):
+        return max(super()._retry_after(m), m.rejected - 1)
+
+
+def test_a_leader_need_not_follow_the_hint_in_a_rejection(monkeypatch):
+    build = builder("patient", StepsBackOneEntry, RaftConfig, {})
+    monkeypatch.setitem(SYSTEMS, "patient", replace(SYSTEMS["raft"], name="patient", build=build))
+    space, failed = search_space(RunSpec(system="patient")), []
+
+    def observe(_index, _time, _node, kind, data):
+        if kind == "invariant":
+            failed.append(data["why"])
+
+    for seed in range(sized(5, 20)):
+        Recording(make_plan(short_run(space, seed)), None).make(None, observe)
+    assert failed == []
 
 
 def sessions_after_one_commit(apart_ms):
@@ -254,3 +335,40 @@ def test_a_stale_message_may_be_traced_but_not_answered():
     cluster.check("n0", core, stale, [Trace("ignored", {})], cluster.now)
     with pytest.raises(ViolationError, match="StaleRejected"):
         cluster.check("n0", core, stale, [Send("n1", Forwarded("c1", 1, {}))], cluster.now)
+
+
+class Addressed(Checked):
+    """Three founders and the spare n3, whose hosts have the addresses of the nodes in ``book``."""
+
+    def __init__(self, book):
+        self.book = {name: f"{name}:1" for name in book}
+        super().__init__(3)
+        self.boot().do("spare n3")
+
+    def feed(self, member, event):
+        super().feed(member, Start(event.recovered, None, self.book) if type(event) is Start else event)
+
+
+@pytest.mark.parametrize(
+    ("book", "responder", "is_removed", "is_reachable"),
+    [
+        pytest.param(("n0", "n1", "n2"), "n0", True, True, id="a removed founder"),
+        pytest.param(("n0", "n1", "n2"), "n0", False, False, id="still a member"),
+        pytest.param(("n0", "n1"), "n0", True, False, id="unknown to the host"),
+        pytest.param(("n0", "n1", "n2"), "n3", True, False, id="responder joined later"),
+    ],
+)
+def test_only_a_founder_may_leave_the_address_of_a_removed_node_to_its_host(
+    monkeypatch, book, responder, is_removed, is_reachable
+):
+    cluster = Addressed(book)
+    cluster.do("kill n2")
+    if is_removed:
+        cluster.script("request n0 c1:1 replace_member member=n2 by=n3 address=n3:1")
+        cluster.run(500)
+        assert cluster.answers("c1") == ["replace_member_ok"]
+    monkeypatch.setattr(Raft, "address", KnowsNoAddresses.address)
+    with (
+        nullcontext() if is_reachable else pytest.raises(ViolationError, match=f"Reachable: {responder} .*n2")
+    ):
+        cluster.feed(cluster.members[responder], Receive("n2", RequestPreVote(9, 0, 0)))

@@ -7,13 +7,20 @@ import textwrap
 
 import pytest
 
+from nodes.raft import changes
+from nodes.raft.config import RaftConfig
 from nodes.raft.core import Raft
 from nodes.raft.invariants import ViolationError
-from nodes.raft.snapshots import Snapshots
+from nodes.raft.log import Log
+from nodes.raft.progress import HandOver
+from nodes.raft.snapshots import Snapshots, Transfer
 from nodes.sessions import Sessions
 from tests.nodes.raft.paper.members import Checked
 from tests.nodes.raft.scripts import (
+    backlog,
     interrupted_snapshot,
+    large_value,
+    lost_forward,
     play,
     requests,
     transfer,
@@ -43,6 +50,20 @@ def lost_large_forward():
     play(f"request n1 c:1 write key=x value={'x' * 200_000}", "drop n1>n0", 500)
 
 
+def removed_leader():
+    play("request n0 c:1 remove_member member=n0", 100)
+
+
+def shutdown():
+    cluster = Checked(3).boot()
+    leader = cluster.core("n0")
+    cluster.check("n0", leader, None, leader.retire(cluster.now), cluster.now)
+
+
+def overwritten_tail():
+    play(*writes(3), "stored n0", "drop n0>*", "kill n0", 800, "restart n0", 200)
+
+
 def removal():
     play("request n0 c:1 remove_member member=n2", 100)
 
@@ -51,10 +72,26 @@ def lost_change():
     play("request n1 c:1 remove_member member=n2", "drop n1>n0", "kill n0", 500)
 
 
+def missed_removal():
+    play("kill n2", "request n0 c:1 remove_member member=n2", 100, "restart n2", 900)
+
+
+def dead_learner():
+    play("spare n3", "kill n3", "request n0 c:1 add_member member=n3", 3800)
+
+
+def dead_follower():
+    play("kill n2", 3400, *writes(8, 10), log_entries_max=2)
+
+
 def dead_receiver():
     damage = "kill n2", "rot n2", "restart n2", "timer n0 heartbeat", "deliver n0>n2", "deliver n2>n0"
     later = [f"request n0 later{n}:1 write key=0 value=1" for n in range(5)]
     play(*writes(8, 10), *damage, "kill n2", *later, 3500, log_entries_max=2)
+
+
+def lost_large_value():
+    play("kill n2", f"request n0 c:1 write key=x value={'x' * 70_000}", 250)
 
 
 @pytest.mark.parametrize(
@@ -70,11 +107,39 @@ def dead_receiver():
         (interrupted_snapshot, Raft._essentials, "self._hard_state(),", "", "LogKept: if"),
         (requests, Raft._persist, "compacts=compacts", "sync=False", "DurableFirst"),
         (requests, Sessions.has_seen, ">= msg_id", "== msg_id", "SessionKept"),
+        (requests, Raft._apply, "pending.pop", "pending.get", "NothingLeft"),
+        (requests, Raft._on_heartbeat, "self._commit_to(m.commit)", "pass", "CommitAdvances"),
         (removal, Raft._endangers_quorum, "or self._has", "and self._has", "RefusalHasReason"),
         (requests, Raft._replicate, "self.commit", "log.last_index", "MatchIsTrue"),
+        (requests, Raft._send_heartbeats, "max(1,", "max(9999,", "TimeFlows"),
+        (requests, Raft._uses_pre_vote, ">= 1", ">= 0", "VersionAgreed"),
+        (overwritten_tail, Log.truncate, "del self._ends", "self._ends", "NothingLeft"),
         (lost_change, Raft._fail_clients, "if known", "if True", "RefusalIsFinal"),
+        (lost_forward, Raft._ask_again, "self.config.forward_ms", "0", "RefusalHasReason"),
+        (transfer, HandOver.expire, "self._until_ns", "0", "HandOverEnds"),
+        (missed_removal, Raft._removal_of, "else self.commit", "else 0", "RemovalIsTrue"),
+        (missed_removal, Raft._on_pre_vote, "= True", "= False", "RemovalIsTrue"),
+        (missed_removal, Raft._belongs, "not self.removed", "True", "VoteDeserved"),
+        (dead_learner, changes.CatchUp.judge, "has != self._had", "True", "WorkFinished"),
+        (dead_follower, Raft._needed, "self._answers(peer)", "True", "LogBounded"),
+        (dead_receiver, Raft._send_snapshot, "self._answers(peer)", "True", "LogBounded"),
         (dead_receiver, Raft._needed, "yield progress.transfer.index", "pass", "RepairAdvances"),
+        (dead_receiver, Raft._pins_log, "stalled and", "True or", "RepairAdvances"),
+        (interrupted_snapshot, Raft._on_appended, "progress.stop_transfer()", "pass", "NothingLeft"),
+        (lease_read, Raft._holds_lease, ">= 1", "> 1", "LeaseGranted"),
         (lost_large_forward, Raft._ask_again, "not may_be_queued", "True", "FlowLimited"),
+        (backlog, Raft._on_appended, "range(2)", "()", "RepairAdvances"),
+        (interrupted_snapshot, Transfer.has_arrived, ">=", ">", "RepairAdvances"),
+        (
+            removed_leader,
+            Raft._leave_as_leader,
+            "self._send_take_over()",
+            "self.hand_over.asked = 1",
+            "LeaderYields",
+        ),
+        (shutdown, Raft.retire, "is LEADER", "is None", "HandOverEnds"),
+        (large_value, RaftConfig.transfer_ms, "2 * size", "size // 2", "LargeAnnounced"),
+        (lost_large_value, Raft._resend, "first > log.start", "False", "FlowLimited"),
     ],
 )
 def test_a_weakened_guard_is_caught(monkeypatch, script, function, old, new, invariant):
@@ -117,7 +182,8 @@ def test_a_transfer_may_begin_again_with_the_same_chunk():
     ("script", "method", "override"),
     [
         (requests, "_is_read", lambda _, body: body["type"] == "members"),
-        (removal, "_can_take_over", lambda *_: False),
+        (lease_read, "_lease_ns", lambda _: 0),
+        (shutdown, "_can_take_over", lambda *_: False),
     ],
 )
 def test_a_subclass_may_be_more_cautious(monkeypatch, script, method, override):

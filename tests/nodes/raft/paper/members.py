@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from copy import deepcopy
-
 from nodes import kernel
 from nodes.host import Draws
 from nodes.kernel import (
@@ -213,40 +211,14 @@ class Timed(Cluster):
         return [r.body.get("code", r.body["type"]) for r in self.replies if r.client == client]
 
 
-class View:
-    """Shows one node of a ``Timed`` cluster to the invariants, as ``nodes.description.Host``."""
-
-    def __init__(self, cluster, member):
-        self.cluster, self.member = cluster, member
-
-    @property
-    def timers(self):
-        return frozenset(timer for name, timer in self.cluster.due if name == self.member.name)
-
-    @property
-    def written(self):
-        disk = deepcopy(self.member.disk)
-        for write in self.member.written:
-            disk.store(write)
-        return tuple(disk.read())
-
-    def restarted(self, recovered):
-        cluster = self.cluster
-        core = cluster.build(self.member.name, names(cluster.size), cluster.bug, cluster.config)
-        core.handle(Start(recovered, None, self.member.core.configurations.book), cluster.now)
-        return core
-
-
 class Checked(Timed):
     """A cluster whose steps the invariants check."""
 
     def __init__(self, *arguments, **settings):
         self.check = RaftState()
-        self.check.hosts = {}
         super().__init__(*arguments, **settings)
 
     def feed(self, member, event):
-        self.check.hosts[member.name] = View(self, member)
         effects = member.core.handle(event, self.now)
-        self.perform(member, effects)
         self.check(member.name, member.core, event, effects, self.now)
+        self.perform(member, effects)
