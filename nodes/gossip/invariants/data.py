@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.gossip.invariants.observed import COMPARED_MAX, Observed, require
+from nodes.gossip.invariants.observed import COMPARED_MAX, Observed, by_design, require
 from nodes.gossip.invariants.specification import Logged, Place, covers, is_same_read, merge, place
 from nodes.gossip.invariants.timestamps import Timestamps
 from nodes.gossip.messages import (
@@ -57,8 +57,6 @@ class Data:
         """the token of the last write that added or deleted an update"""
         self._needs: Have = {}
         """all successors that the logged updates name"""
-        self._unmet: Have = {}
-        """those that the node was last seen to wait for"""
         self.records = [*recovered]
         """the node's log, once all its writes are durable"""
         self._dropped = 0
@@ -166,7 +164,7 @@ class Data:
         """Check an update that the node has made for a client."""
         dot, seen = update.dot, self._logged.slot(place(update)).values()
         require(dot not in self._cluster.made.updates, "the node reused update ID {}", dot)
-        self._time.check(update)
+        self._time.check(update, request, max((old.stamp for old in seen), default=0))
         over: Have = {}
         for old in seen:
             merge(over, (*old.over, old.dot))
@@ -218,11 +216,6 @@ class Data:
         self._touched.clear()
         self.standing = log.standing
         self.has_changed = True
-        unmet = log.unmet_needs()
-        require(
-            covers(logged.have | unmet, self._unmet.items()), "the node forgot a successor that it lacked"
-        )
-        self._unmet = unmet
         if not log.complete:
             require(
                 not covers(logged.have, self._needs.items()), "the node waited for successors that it had"
@@ -236,13 +229,6 @@ class Data:
             )
         self.absent.clear()
         self._doomed.clear()
-
-    def note_given_up(self) -> None:
-        """Note a step of the ``probe`` timer, in which a node may stop waiting for successors that nobody has."""
-        if self._unmet and self._replica.log.complete:
-            self._cluster.intact &= not self._cluster.has_losses
-            self._unmet = {}
-            self.standing = -1  # so that all that has waited is checked in this step
 
     def _check_reads(self) -> None:
         """Check what a client would get from the keys that have changed."""
@@ -269,6 +255,12 @@ class Data:
         self._unarrived = [dot for dot in self._unarrived if not covers(self._logged.have, (dot,))]
         return len(self._unarrived)
 
+    def check_log_size(self) -> None:
+        idle_max = self._core.config.idle_records_max
+        if len(self.records) > idle_max and not self._cluster.is_embedded:
+            useful = 1 + len(self._core.members.names) + self._replica.log.size * (3 if idle_max else 1)
+            self._seen.expect(len(self.records) <= idle_max + useful, "compact its log")
+
     def check_needs(self, update: Update) -> None:
         """Check that an update which is sent or rewritten names a successor for each value that it leaves out."""
         origin, seq, made = update.origin, update.seq, self._cluster.made
@@ -282,6 +274,7 @@ class Data:
 
     def _check_compaction(self, records: Sequence[Any]) -> None:
         self.records = [*records]
+        self._seen.expect(is_done=True, work="compact its log")
         old, new = self._logged, Logged(self._core.id)
         for record in _applied(records):
             if type(record) is Update:
@@ -305,6 +298,8 @@ class Data:
                 raise AssertionError(
                     "compaction changed the log's record of which members had left or joined"
                 )
+            is_current = (kept.incarnation, kept.tags) == (held.incarnation, held.tags)
+            by_design(is_current, f"compaction did not keep the incarnation and tags of {member}")
 
     # --- durability ---------------------------------------------------------------------------------------
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from nodes.design_choices import departs
 from nodes.gossip.core import PUSH_PULL, Gossip
-from nodes.gossip.initial_sync import age_max_ms
-from nodes.gossip.invariants.observed import Observed, by_design, require
+from nodes.gossip.initial_sync import ASKED_MAX, age_max_ms
+from nodes.gossip.invariants.observed import SLACK, Observed, by_design, require
 from nodes.gossip.invariants.specification import GONE, covers, merge
 from nodes.gossip.messages import (
     Compare,
@@ -16,12 +16,18 @@ from nodes.gossip.messages import (
     Missing,
 )
 from nodes.gossip.outbox import MS
+from nodes.gossip.overlay import neighbours
 from nodes.kernel import (
+    Effect,
     Now,
     Receive,
+    Send,
     Start,
     Timer,
 )
+
+HOPS = 8
+"""over how many nodes the name of an empty one must be able to travel"""
 
 
 class InitialSync:
@@ -35,14 +41,16 @@ class InitialSync:
         """node -> when it last said itself that it is empty"""
         self._reported_ms: dict[str, int] = {}
         """node -> when it was last empty according to anybody"""
+        self._asked: set[str] = set()
         self._rounds = self._now_ms = 0
         self._continued: Have = {}
         """where the truncated responses have ended"""
 
-    def step(self, event: Any, now: Now) -> None:
+    def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
         self._now_ms = now_ms = now.monotonic_ns // MS
         if type(event) is Start or (type(event) is Timer and event.name == PUSH_PULL):
             self._rounds += 1
+            self._asked.update(effect.to for effect in effects if type(effect) is Send)
         elif type(event) is Receive and type(message := event.message) is Compare:
             if not message.syncing:
                 self._offers[event.src] = message.have
@@ -61,7 +69,13 @@ class InitialSync:
 
     def _empty(self, when_ms: dict[str, int]) -> set[str]:
         """Return this node and those that were empty so recently that they still count."""
-        oldest_ms = self._now_ms - age_max_ms(self._core.config, len(self._core.members.names))
+        config, nodes = self._core.config, len(self._core.members.names)
+        age_ms, hop_ms = age_max_ms(config, nodes), config.probe_timeout_ms + 2 * config.gossip_interval_ms
+        by_design(
+            HOPS / SLACK <= age_ms / hop_ms <= SLACK * max(HOPS, nodes),
+            "the time for which a node counts as empty did not suit the time that its name travels",
+        )
+        oldest_ms = self._now_ms - age_ms
         return {self._core.id, *(name for name, ms in when_ms.items() if ms >= oldest_ms)}
 
     def _are_most(self, empty: set[str]) -> bool:
@@ -95,18 +109,44 @@ class InitialSync:
             silent = {name for name in silent.intersection(members.near) if members.of(name)[1] not in GONE}
         if silent and not self._has_waited():
             departs(f"the node ended its initial sync before {min(silent)} had time to respond")
+        if not has_data and members.is_founder(members.me) and len(self._asked) < ASKED_MAX:
+            for name in neighbours(self._core.config.overlay, members.names, members.me):
+                is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
+                if is_spare and name in silent and name not in self._asked:
+                    departs(
+                        f"the node ended its initial sync empty, without asking whether {name} belonged to a cluster"
+                    )
+
+    def check_names(self, message: Compare) -> None:
+        """Check what the node passes on about other empty nodes."""
+        for name, age_ms in zip(message.also_syncing, message.ages_ms, strict=True):
+            empty_ms = self._now_ms - age_ms
+            # A name from a third node must age in transit, or two nodes could keep it fresh between them.
+            if empty_ms != self._said_ms.get(name) and empty_ms >= self._reported_ms.get(name, empty_ms):
+                departs(f"the node reported {name} as empty more recently than it could know")
+        if self._said_ms and not message.also_syncing and self._core.config.overlay != "mesh":
+            by_design(
+                len(self._empty(self._said_ms)) == 1,
+                "the node passed on none of the empty nodes that it knew",
+            )
 
     def check_continued(self, seen: Observed, src: str, response: Missing) -> None:
-        """Check that a duplicate of a truncated response does not multiply the transfer."""
+        """Check that the node asks for the rest of a truncated response, but not again for a duplicate."""
         end = [update.dot for update in response.updates[-1:]]
         if covers(self._continued, end):
             by_design(not seen.sent(Compare, src), "the node asked twice for the rest of a response")
+        else:
+            by_design(seen.sent(Compare, src), "the node did not ask for the rest of a truncated response")
         merge(self._continued, end)
 
     def check_pending(self, seen: Observed) -> None:
         """Check a round after which the node still waits."""
         ahead = [peer for peer, offer in self._offers.items() if not covers(seen.logged.have, offer.items())]
-        if self._has_waited() and not seen.living(ahead):
+        awaited = seen.living(ahead)
+        for peer in awaited:
+            if peer not in self._core.members.near:
+                seen.expect(seen.sent(Compare, peer), "ask {} for the data that it had offered", peer)
+        if self._has_waited() and not awaited:
             seen.expect(len(ahead) == len(self._offers), "end its initial sync after it had caught up")
             is_new = self._are_most(self._empty(self._said_ms))
             by_design(

@@ -109,6 +109,10 @@ class Observed:
         """running timer -> the latest time at which it is due"""
         self.written = self.stored = 0
         """the tokens of the last write, and of the last one that the node knows to be durable"""
+        self.has_joined = False
+        """whether a peer has returned its view since the node started, or learned that it was given up"""
+        self.was_away = False
+        """whether the node has restarted or was given up"""
         self._skips: dict[tuple[str, str], tuple[int, int]] = {}
         """(work, peer) -> how often in a row the node has skipped it, and since when"""
 

@@ -20,17 +20,18 @@ from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.core import RECONNECT, Gossip
 from nodes.gossip.detector import PROBE
 from nodes.gossip.invariants.node import Node
-from nodes.gossip.invariants.observed import NODES_MAX, SKIPS_MAX
+from nodes.gossip.invariants.observed import NODES_MAX, SLACK
 from nodes.gossip.invariants.specification import merge
+from nodes.gossip.invariants.successors import ROUNDS
 from nodes.gossip.invariants.view import check_overlay
-from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping
+from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.invariants.declared import Step
 from nodes.invariants.tables import Tables
 from nodes.invariants.trial_choices import TrialChoices
 from nodes.kernel import Now, Receive, Request, Start, Stored, Timer
 
 MOVES = 16
-PERIODS = SKIPS_MAX + 2
+PERIODS = SLACK * ROUNDS + 2
 """enough for the most patient rule"""
 HOUR_NS = 3600 * 10**9
 EXTREMES: dict[str, tuple[Any, ...]] = {
@@ -100,13 +101,14 @@ class Rehearsal:
         choices = self._choices
         self._restart(self._node.data.records)
         if not choices.below(2):
-            self._lose_disk()
+            choices.choice((self._lose_disk, self._miss_successor))()
         if not choices.below(2):
             self._operate()
         if not choices.below(2):
             self._accuse()
         moves = [
             self._operate,
+            self._meet,
             self._restart_again,
             *[self._sync] * 6,
             *[self._fire] * 10,
@@ -153,10 +155,13 @@ class Rehearsal:
     def _restart_again(self) -> None:
         self._restart(self._node.data.records)
 
-    def _lose_disk(self) -> None:
-        """Start empty, and get some writers' updates back from a peer that had the same log."""
+    def _wipe(self) -> None:
         self._cluster.has_losses = True
         self._restart(())
+
+    def _lose_disk(self) -> None:
+        """Start empty, and get some writers' updates back from a peer that had the same log."""
+        self._wipe()
         log, peer = self._real.replica.log, self._choices.choice(self._peers)
         merge(self._cluster.stored.setdefault(peer, {}), log.have.items())
         parts = [Receive(peer, Compare(dict(log.have), answer=False))]
@@ -169,6 +174,29 @@ class Rehearsal:
             if self._choices.below(2):
                 self._handle(part)
 
+    def _miss_successor(self) -> None:
+        """Start empty, and learn that an update was overwritten. Each peer then keeps showing what it has."""
+        choices, made = self._choices, self._cluster.made.updates
+        successors = [update for update, _ in made.values() if update.over]
+        if not successors:
+            return
+        successor = choices.choice(successors)
+        origin, last = dot = choices.choice(successor.over)
+        *updates, old = (made[origin, seq][0] for seq in range(1, last + 1))
+        updates.append(replace(old, over=(*old.over, dot), needs=(successor.dot,)))
+        self._wipe()
+        self._handle(Receive(choices.choice(self._peers), Missing(tuple(updates))))
+        lacks, agrees = Compare({}, answer=False), Ping(0, self._core.replica.log.checksum)
+        holds = Compare(dict([successor.dot]), answer=False)
+        shown = [Receive(peer, choices.choice((lacks, lacks, agrees, agrees, holds))) for peer in self._peers]
+        for peer in self._peers:
+            merge(self._cluster.stored.setdefault(peer, {}), (dot, successor.dot))
+        answering = [peer for peer in self._peers if choices.below(6)]
+        for _ in range(PERIODS):
+            for event in shown:
+                self._handle(event)
+            self._expire(PROBE, answering)
+
     def _insist(self) -> None:
         """Repeat one event over many periods, which shows work that is skipped for ever, and tables that grow."""
         event, timers = self._old_event(), self._node.seen.timers
@@ -179,6 +207,15 @@ class Rehearsal:
             for timer in sorted(timers, key=timers.__getitem__):
                 if timer in timers:
                     self._expire(timer, answering)
+
+    def _meet(self) -> None:
+        """Let a peer return from a restart, with a new address and an incarnation that may be outdated."""
+        choices, announced = self._choices, self._cluster.incarnations
+        peer = choices.choice(self._peers)
+        announced[peer] = announced.get(peer, 0) + 1
+        tags = ((ADDRESS, f"moved:{len(self._events)}"),)
+        claim = Claim(peer, "alive", choices.choice((1, announced[peer])), peer, tags)
+        self._handle(Receive(peer, PushPull((claim,), answer=True)))
 
     def _outlive_visitor(self) -> None:
         """Let an unlisted node join and leave. A peer then keeps returning the claim, and the node may come back."""

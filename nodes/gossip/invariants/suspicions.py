@@ -10,10 +10,12 @@ import msgspec
 from nodes.design_choices import departs
 from nodes.gossip.invariants.observed import SLACK, Observed, by_design, require
 from nodes.gossip.invariants.probes import Probes
+from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.membership import SUSPICION
 from nodes.gossip.messages import (
     Claim,
     Ping,
+    PushPull,
     State,
 )
 from nodes.gossip.outbox import MS
@@ -42,13 +44,13 @@ class Suspicions:
         self._seen, self._core, self._probes = seen, seen.core, probes
         self._accusers: dict[str, set[tuple[int, str]]] = {}
         """member -> (incarnation, accuser) of the suspicions and deaths that the node has seen"""
-        self._pending: dict[str, _Suspicion] = {}
+        self.pending: dict[str, _Suspicion] = {}
         self.has_changed = False
         """whether a deadline or the timer may have moved since ``check_timer``"""
 
     def heard(self, claim: Claim) -> None:
         self._accusers.setdefault(claim.member, set()).add((claim.incarnation, claim.by))
-        suspicion = self._pending.get(claim.member)
+        suspicion = self.pending.get(claim.member)
         if suspicion and suspicion.incarnation == claim.incarnation and claim.by not in suspicion.accusers:
             suspicion.accusers.add(claim.by)
             self.has_changed = True
@@ -66,25 +68,32 @@ class Suspicions:
 
     def changed(self, claim: Claim, was: State, event: Any) -> None:
         member = claim.member
-        before, self.has_changed = self._pending.pop(member, None), True
+        before, self.has_changed = self.pending.pop(member, None), True
         if before is not None and before.incarnation != claim.incarnation:
             before = None
         if "left" in (was, claim.state):
-            for other in self._pending.values():
+            for other in self.pending.values():
                 other.size = 0
         if claim.state == "suspect":
             now_ns, size = self._seen.now.monotonic_ns, self._core.members.size
-            self._pending[member] = before or _Suspicion(claim.incarnation, now_ns, {claim.by}, size)
+            self.pending[member] = before or _Suspicion(claim.incarnation, now_ns, {claim.by}, size)
         if claim.state in ("suspect", "dead") and type(event) is not Start:
-            self._check_accusation(claim, before, event)
+            self._check_accusation(claim, was, before, event)
 
-    def _check_accusation(self, claim: Claim, before: _Suspicion | None, event: Any) -> None:
+    def _check_accusation(self, claim: Claim, was: State, before: _Suspicion | None, event: Any) -> None:
         member = claim.member
         accusers = {one for one in self._accusers.get(member, ()) if one[0] >= claim.incarnation}
         self._accusers[member] = accusers | {(claim.incarnation, claim.by)}
         if type(event) is not Timer:
-            return
-        if claim.state == "suspect":
+            if claim.state == "dead" and was not in GONE:
+                is_shared = any(by != claim.by for _, by in accusers)
+                by_design(is_shared, f"the node marked {member} as dead based on a report from only one node")
+                is_rumour = type(event.message) is not PushPull
+                by_design(
+                    is_rumour,
+                    f"the node took the death of {member} from a view that may predate a partition's end",
+                )
+        elif claim.state == "suspect":
             require(
                 member in self._probes.unanswered.values(),
                 f"the node suspected {member}, although its last probe was answered or went to another node",
@@ -113,7 +122,7 @@ class Suspicions:
         is_urgent = core.config.lifeguard and not self._is_lengthened(core.members.size)
         if (
             is_urgent
-            and claim.member in self._pending
+            and claim.member in self.pending
             and claim.by != core.id
             and claim.member in core.members.near
         ):
@@ -129,7 +138,7 @@ class Suspicions:
         self.has_changed = False
         config, nodes = self._core.config, len(self._core.members.names)
         nodes += len(config.members) if config.discover else 0  # it may not list them yet
-        for member, one in self._pending.items():
+        for member, one in self.pending.items():
             timeout_ns = config.suspicion_mult * max(1, log10(nodes)) * config.probe_interval_ms * MS
             is_confirmed = one.size and len(one.accusers) >= config.suspicion_mult - 1
             if self._is_lengthened(one.size or nodes) and not is_confirmed:

@@ -11,10 +11,9 @@ from typing import Any
 from nodes.design_choices import departs, unchecked
 from nodes.gossip import clocks, membership
 from nodes.gossip.invariants.observed import SLACK, Observed
+from nodes.gossip.invariants.probes import RELAY
 from nodes.gossip.log import TABLE_LIMITS as LOG_LIMITS
 
-RELAY = "relay"
-"""the timer's name. It is not imported, because a harmless change may move the core's constant"""
 SPARE = 2
 """how many useless entries any table may have"""
 LIMITS: dict[str, Any] = {
@@ -37,23 +36,22 @@ def check_size(owner: Any, name: str, most: int) -> None:
         )
 
 
-def check_tables(seen: Observed, *, nacks: int, unarrived: int, early: int) -> None:
+def check_tables(seen: Observed, *, relays: int, unarrived: int, early: int) -> None:
     """Check the sizes after a probe period.
 
-    ``nacks`` counts those that the node has sent recently, ``unarrived`` the references to overwritten updates that
-    it lacks, and ``early`` the updates that its log has without their group.
+    ``relays`` counts recent probes for other nodes, ``unarrived`` the references to overwritten updates that the
+    node lacks, and ``early`` the updates that its log has without their group.
     """
     core, replica, log = seen.core, seen.core.replica, seen.core.replica.log
     live, kept = len(seen.logged.live), log.size
     needed = [
-        (core.detector, "_nacked", nacks),
+        (core.detector, "_relays", relays if RELAY in seen.timers else 0),  # only that timer gives up a probe
+        (core.detector, "_nacked", relays),
         (replica, "_unsent", seen.written - seen.stored),
         (replica.data, "_cells", live),
         (getattr(replica.data, "_doomed", None), "_last", unarrived),
         (log, "_tombstones", kept - live),
     ]
-    if RELAY not in seen.timers:  # nothing else ends an unanswered probe
-        needed.append((core.detector, "_relays", 0))
     if log.complete:
         needed.append((replica, "_gone", unarrived))
     for owner, name, count in needed:

@@ -9,7 +9,17 @@ from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Timer, Trace
 from nodes.raft.config import MS
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import bookkeeping, leases, membership, persistence, replication, versions
-from nodes.raft.invariants.observed import LEADERS, TERM, VOTE, Cluster, Node, Reign, is_alone, sent, timeouts_since
+from nodes.raft.invariants.observed import (
+    LEADERS,
+    TERM,
+    VOTE,
+    Cluster,
+    Node,
+    Reign,
+    is_alone,
+    sent,
+    timeouts_since,
+)
 from nodes.raft.invariants.violation import ViolationError, departs
 from nodes.raft.messages import (
     Append,

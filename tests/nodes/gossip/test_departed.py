@@ -7,7 +7,8 @@ import pytest
 
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import Members
-from nodes.gossip.messages import Ack, Claim, Compare, News, Ping, PushPull
+from nodes.gossip.membership import Membership
+from nodes.gossip.messages import UNDATED, Ack, Claim, Compare, News, Ping, PushPull
 from nodes.gossip.system import SYSTEM
 from nodes.kernel import Now, Receive, Record
 from tests.fleet.hybrid.net import MS, Net
@@ -313,8 +314,23 @@ def test_a_claim_with_an_impossible_date_is_ignored(state, left_ms):
     assert "x" not in node.ask(type="members")["members"]
 
 
-def test_the_invariants_reject_an_expiry_that_the_checksum_misses(net, monkeypatch):
-    monkeypatch.setattr(Members, "forget", lambda members, name: members._expired.add(name))
+def reap_with_date(membership, now_ns):
+    for member, since_ns in list(membership._dead.items()):
+        if now_ns - since_ns >= membership._config.reap_after_s * 1000 * MS:
+            membership.remove(membership.members.claim(member), now_ns, expires=True)
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "mistake", "words"),
+    [
+        (Membership, "_has_expired", lambda *_: False, "failed to forget"),
+        (Membership, "_has_expired", lambda _, claim: claim.left_ms > UNDATED, "forgot x before"),
+        (Membership, "reap", reap_with_date, "cut off"),
+        (Members, "forget", lambda members, name: members._expired.add(name), "checksum"),
+    ],
+)
+def test_the_invariants_reject_a_wrong_expiry(net, monkeypatch, owner, method, mistake, words):
+    monkeypatch.setattr(owner, method, mistake)
     net.kill("c")
-    with pytest.raises(AssertionError, match="checksum"):
+    with pytest.raises(AssertionError, match=words):
         net.depart("x").run(2 * FORGET_MS)

@@ -6,9 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from nodes.gossip import log
+from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data
 from nodes.gossip.initial_sync import InitialSync
+from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.gossip.outbox import Outbox
@@ -74,6 +76,13 @@ def test_a_node_that_has_left_owes_a_handoff_to_a_peer_that_is_listed_or_has_dat
     monkeypatch.setattr(Gossip, "_hand_off", lambda *_: None)
     with pytest.raises(AssertionError, match=r"without telling n0|wrong count"):
         one.receive(peer, compare)
+
+
+def test_a_report_to_a_new_node_is_checked_like_any_other(monkeypatch):
+    one, report = departed(), Missing((), (("n0", 1, 1),), {})
+    monkeypatch.setattr(Gossip, "_on_compare", lambda core, src, _: core.out.send(src, report))
+    with pytest.raises(AssertionError, match="sent a version vector"):
+        one.receive("n9", Compare({}, answer=True, syncing=True))
 
 
 def test_a_node_that_has_left_need_not_tell_a_new_node_so():
@@ -179,14 +188,35 @@ def a_node_hears_of_its_old_tags():
     one.receive("n1", News((Claim("n0", "alive", 1, "n0", (("version", "old"),)),)))
 
 
+def one_node_declares_a_death():
+    One(core=checked()).receive("n1", News((Claim("n2", "dead", 0, "n1"),)))
+
+
+def a_removed_member_is_accused():
+    core = checked()
+    One("n2", core=core).receive("n1", news("n2", "suspect", 2, "n1"))
+    one = One(core=core)
+    one.ask(type="force_leave", member="n2")
+    one.receive("n1", news("n2", "suspect", 3, "n1"))
+
+
 @pytest.mark.parametrize(
     ("steps", "owner", "name", "broken", "why"),
     [
         (a_peer_has_more, InitialSync, "awaited", lambda *_: [], "n1 had offered"),
         (a_peer_is_silent, InitialSync, "_all_responded", lambda _: True, "time to respond"),
+        (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
         (a_sole_founder_starts, InitialSync, "_is_new", lambda _: False, "kept waiting"),
+        (an_empty_peer_falls_silent, InitialSync, "advance", lambda *_: None, "as empty more recently"),
         (an_empty_peer_falls_silent, InitialSync, "_is_new", lambda _: True, "confirming that a majority"),
         (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "its peers' clocks"),
+        (
+            a_node_writes_before_and_after_it_is_alone,
+            Clocks,
+            "forget",
+            lambda *_, **__: None,
+            "its own clock",
+        ),
         (a_node_misses_a_successor, log, "covers", lambda *_: True, "before n2 had stored"),
         (
             a_repair_is_interrupted,
@@ -197,7 +227,16 @@ def a_node_hears_of_its_old_tags():
         ),
         (two_nodes_accuse_each_other, Membership, "_refuting", lambda _, old: old, "did not refute"),
         (two_nodes_accuse_each_other, Outbox, "send", lambda *_: None, "refuted a claim from"),
+        (two_nodes_accuse_each_other, Gossip, "_given_up", lambda _: None, "schedule a check"),
         (a_node_hears_of_its_old_tags, Membership, "_hear_of_itself", lambda *_: None, "`alive` claim"),
+        (
+            one_node_declares_a_death,
+            Membership,
+            "_is_lone_verdict",
+            lambda *_: False,
+            "only one node",
+        ),
+        (a_removed_member_is_accused, Membership, "_predates_removal", lambda *_: False, "after removing it"),
     ],
 )
 def test_a_situation_passes_until_its_rule_is_broken(monkeypatch, steps, owner, name, broken, why):
@@ -224,8 +263,11 @@ def test_a_failed_probe_makes_the_node_itself_a_second_accuser():
     assert a_death_follows_a_probe(answered=False) == "dead"
 
 
-def test_an_answered_probe_leaves_a_single_accuser():
+def test_an_answered_probe_leaves_a_single_accuser(monkeypatch):
     assert a_death_follows_a_probe(answered=True) == "suspect"
+    monkeypatch.setattr(Membership, "_is_lone_verdict", lambda *_: False)
+    with pytest.raises(AssertionError, match="only one node"):
+        a_death_follows_a_probe(answered=True)
 
 
 def a_peer_has_yet_to_sync(*, vector_leaves):

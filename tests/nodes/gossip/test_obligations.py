@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.preparation import prepare
@@ -12,11 +14,14 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.gossip import log, outbox, replica, requests
+from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data
 from nodes.gossip.detector import Detector
+from nodes.gossip.dissemination import Queue
 from nodes.gossip.invariants.node import TABLE_PERIODS
 from nodes.gossip.log import Log
+from nodes.gossip.lost_successors import LostSuccessors
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, Nack, News, Ping, PingRequest, PushPull
@@ -40,8 +45,8 @@ def probes_succeed():
     one.ask(type="write", key="late", value=1)
 
 
-def probes_fail():
-    one = restarted()
+def probes_fail(**size):
+    one = restarted(**size)
     for has_nack in (True, False):
         one.timer("probe", 500)
         for request in sent(one.timer("indirect", 500), PingRequest):
@@ -51,9 +56,12 @@ def probes_fail():
         one.timer("probe", 1000)
 
 
+def probes_with_two_helpers_fail():
+    probes_fail(n=4)
+
+
 def a_node_probes_for_another():
     one = restarted()
-    one.receive("n1", Ping(6, 0))
     [ping] = sent(one.receive("n1", PingRequest(7, "n2")), Ping)
     one.timer("relay", 401)
     one.receive("n2", Ack(ping.message.seq))
@@ -84,6 +92,17 @@ def a_node_is_accused_and_leaves():
     one.ask(type="force_leave", member="n2")
     one.ask(type="leave")
     one.timer("push_pull")
+
+
+def a_peer_keeps_lagging():
+    one = restarted(message_bytes_max=1)
+    for key in "aba":
+        one.ask(type="write", key=key, value=1)
+    one.timer("gossip")
+    for seq in range(1, 7):
+        one.ms += 1000
+        one.receive("n1", Ping(seq, 0))
+        one.receive("n1", Compare({}, answer=False))
 
 
 def a_value_is_overwritten_and_collected():
@@ -118,8 +137,11 @@ def a_remove_is_collected_before_its_add():
         few.timer("probe", 1000)
 
 
-def a_client_removes_an_element():
-    one = restarted()
+def a_node_survives_alone():
+    one = restarted(new_writer=True)
+    for member in ("n1", "n2"):
+        one.receive("n1", news(member, "dead", 0, "n1"))
+    one.timer("reconnect")
     one.ask(type="remove")  # is malformed
     one.ask(type="remove", element="x")
 
@@ -149,6 +171,18 @@ def a_report_overtakes_another():
         reader.timer("push_pull")
 
 
+def a_successor_is_lost():
+    writer, reader = a_writer_and_a_reader()
+    for key in "aba":
+        writer.ask(type="write", key=key, value=1)
+    reader.ask(type="force_leave", member="n0")
+    reader.receive("n0", Missing((replace(writer.disk[2], after=0, needs=(("n0", 3),)),)))
+    for _ in range(8):
+        reader.receive("n2", Compare({}, answer=False))
+        [probe] = sent(reader.timer("probe", 1000), Ping)
+        reader.receive(probe.to, Ack(probe.message.seq))
+
+
 def a_hub_is_asked_who_agrees():
     one = restarted(overlay="star")
     for seq in range(1, 5):
@@ -174,54 +208,95 @@ def nothing(*_, **__):
     return None
 
 
+def without_partners(_, updates):
+    return [replace(update, joined=True) for update in updates]
+
+
 BREAKS = {
-    probes_for_another_fail: [
-        (Detector, "give_up", keeping_nacked, "Detector._nacked"),
-        (Detector, "give_up", nothing, "Detector._relays"),
-    ],
+    probes_for_another_fail: [(Detector, "give_up", keeping_nacked, "Detector._nacked")],
     a_report_overtakes_another: [
         (Replica, "_settle", nothing, "Replica._waiting"),
+        (Log, "replaced_next", lambda _: [], "not report update n0:2"),
         (Data, "knows", nothing, "would not return"),
+    ],
+    a_successor_is_lost: [
+        (LostSuccessors, "are_lost", nothing, "kept waiting"),
+        (LostSuccessors, "are_lost", lambda *_: True, "before all members"),
+        (Members, "others", lambda _: (), "list of live members"),
     ],
     a_hub_is_asked_who_agrees: [
         (Replica, "agrees", nothing, "tell n1 which"),
         (Replica, "same_for_ping", lambda _: (), "neighbour's behalf"),
     ],
-    a_member_moves: [(Membership, "records", lambda _: [], "compaction changed")],
+    a_member_moves: [
+        (Membership, "note_address", nothing, "address book"),
+        (Membership, "records", lambda _: [], "compaction changed"),
+    ],
     probes_succeed: [
         (Detector, "_next", lambda _: "n1", "did not probe n2"),
+        (Detector, "patience", lambda _: 9, "timer for indirect"),
+        (Clocks, "off_ns", lambda *_: 0, "median clock"),
+        (Clocks, "read", lambda _, now, **__: now.wall_ns, "no peer had confirmed"),
         (outbox, "Persist", partial(outbox.Persist, sync=False), "for a sync"),
         (Replica, "held", 0, "current checksums"),
+        (Queue, "put", nothing, "nor queued update"),
     ],
-    probes_fail: [(Membership, "accuse", nothing, "did not suspect")],
+    probes_with_two_helpers_fail: [(Detector, "not_answered", nothing, "its missing responses")],
+    probes_fail: [
+        (Detector, "ask_others", nothing, "did not ask"),
+        (Detector, "patience", lambda _: 1, "no more time"),
+        (Membership, "accuse", nothing, "did not suspect"),
+        (Membership, "adjust_health", nothing, "did not worsen"),
+    ],
     a_node_probes_for_another: [
         (Detector, "relay", nothing, "ignored a request"),
-        (Gossip, "_on_ping", nothing, "did not acknowledge"),
+        (Detector, "give_up", nothing, "sends its nack"),
+        (Detector, "answered", nothing, "did not forward"),
+        (Detector, "answered", lambda *_: ("n1", 8), "answered no request"),
     ],
     a_suspicion_is_confirmed: [
         (Membership, "_watch", nothing, "ends the suspicion"),
         (Membership, "_confirm", nothing, "ends the suspicion"),
         (Members, "is_news", lambda *_: False, "ignored the news"),
+        (Members, "is_news", lambda *_: True, "never end"),
+        (Queue, "put", nothing, "news about n4"),
     ],
     members_die_and_are_reaped: [
         (Suspicion, "due_ns", lambda *_: 4000 * MS, "whole timeout"),
+        (Members, "near", ("n1", "n4"), "gone neighbours"),
         (Members, "next_gone", lambda *_: ["n1"], "left out n2"),
+        (Membership, "reap", nothing, "remove a member"),
         (Outbox, "persist", nothing, "whether n1 had left"),
+        (Gossip, "_reconnect_ns", lambda _: 60_000 * MS, "far beyond"),
     ],
     a_node_is_accused_and_leaves: [
         (Membership, "_tags", lambda _: (), "announcing its tags"),
+        (Membership, "claims_for", lambda *_: [], "left out n0"),
         (Membership, "remove", nothing, "removed no other"),
         (Gossip, "_on_ping", Gossip._hear, "did not tell n1"),
         (Gossip, "_leave", lambda _, __: {"type": "leave_ok"}, "remained a member"),
     ],
+    a_peer_keeps_lagging: [
+        (Gossip, "_on_ping", nothing, "did not acknowledge"),
+        (Replica, "probed", nothing, "checksum differed"),
+        (Replica, "_send_missing", nothing, "that it lacked"),
+        (Log, "whole", without_partners, "joined to it"),
+    ],
     a_value_is_overwritten_and_collected: [
         (Replica, "learn", nothing, "continued its log"),
+        (Replica, "probed", lambda one, src, *_: one._tell_replaced(src), "checksums agreed"),
+        (Replica, "collect", nothing, "kept tombstone"),
         (Replica, "same_for_ping", lambda _: ("n9",), "never stored"),
+        (Gossip, "_compact", nothing, "compact its log"),
         (log, "_needing", lambda *_: (), "naming its successor"),
         (replica, "parts", lambda items, _: filter(None, [tuple(items)]), "message_bytes_max"),
     ],
     a_remove_is_collected_before_its_add: [(Log, "_mark_replaced_by", nothing, "would differ")],
-    a_client_removes_an_element: [(requests, "_malformed", lambda *_: "no", "rejected a valid")],
+    a_node_survives_alone: [
+        (Members, "dead_per_survivor", lambda _: 0, "no sooner"),
+        (Gossip, "_store_origin", nothing, "new writer ID"),
+        (requests, "_malformed", lambda *_: "no", "rejected a valid"),
+    ],
     a_report_names_a_removed_element: [(Replica, "replaced", nothing, "reported as overwritten")],
 }
 
@@ -235,6 +310,13 @@ def test_a_situation_passes_until_the_work_is_left_undone(monkeypatch, steps, ow
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=why):
         steps()
+
+
+@pytest.mark.parametrize("name", ["probed", "_send_missing"])
+def test_a_node_may_skip_every_other_repair(monkeypatch, name):
+    method, calls = getattr(Replica, name), count()
+    monkeypatch.setattr(Replica, name, lambda *given: next(calls) % 2 and method(*given))
+    a_peer_keeps_lagging()
 
 
 def test_a_short_hunt_finds_a_table_that_is_no_longer_cleaned(monkeypatch):
@@ -261,6 +343,31 @@ def test_any_checksum_will_do_that_tells_version_vectors_apart(monkeypatch):
         write_twice()
 
 
+def test_a_node_that_has_yet_to_join_need_not_invite_the_rest_of_a_repair():
+    def repair(*members):
+        one = One(core=checked(), members=members, message_bytes_max=1, repair_messages_max=1)
+        for element in "xy":
+            one.ask(type="add", element=element)
+        [part] = sent(one.receive("n1", Compare({}, answer=False, syncing=True)), Missing)
+        return part.message
+
+    assert repair("n0", "n1").more
+    assert not repair("n1", "n2").more
+
+
+def test_a_death_is_outdated_once_an_earlier_claim_of_its_message_is_refuted(monkeypatch):
+    def hear(*states):
+        one = restarted()
+        one.receive("n1", PushPull((), answer=False))
+        one.receive("n1", News(tuple(Claim("n0", state, 1, "n1") for state in states)))
+
+    hear("suspect", "dead")
+    hear("dead", "suspect")
+    monkeypatch.setattr(Gossip, "_given_up", nothing)
+    with pytest.raises(AssertionError, match="declared dead"):
+        hear("dead", "suspect")
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_a_founder_gets_its_turn_to_be_probed_only_once_it_is_discovered(seed):
     founders = [f"n{i}" for i in range(6)]
@@ -270,3 +377,11 @@ def test_a_founder_gets_its_turn_to_be_probed_only_once_it_is_discovered(seed):
             one.receive("n1", news("n5", "suspect", 0, "n1"))
         [probe] = sent(one.timer("probe", 1000), Ping)
         one.receive(probe.to, Ack(probe.message.seq))
+
+
+def test_a_suspicion_is_outdated_once_its_message_has_shown_a_later_incarnation(monkeypatch):
+    claims = Claim("n0", "alive", 2, "n0"), Claim("n0", "suspect", 1, "n1")
+    restarted().receive("n1", News(claims))
+    monkeypatch.setattr(Membership, "adjust_health", nothing)
+    with pytest.raises(AssertionError, match="local health"):
+        restarted().receive("n1", News(claims[::-1]))
