@@ -76,7 +76,7 @@ SYSTEM = System(
         "growth",
     ),
     bugs=BUGS,
-    step_invariants=(Voting, Execution, Responses, Timeouts, Duties, CatchUp, Recovery, Store),
+    step_invariants=(Voting, Execution, Responses, CatchUp, Timeouts, Duties, Recovery, Store),
     tuned=config.tuned,
     small=config.small,
     any_data=True,

@@ -14,11 +14,12 @@ Declarations (nodes/declarations.py) are checked only in the steps that can chan
 | part of ``Duties`` | what must hold |
 |---|---|
 | authenticity, evidence | nothing forged is recorded or sent, nothing honest refused; only offenses are reported |
-| holdings | nothing forged is kept |
+| holdings | nothing forged, outdated or far ahead is kept |
 | progress | votes are counted once, also after a restart; enabled rules have fired; each wait has a timer |
-| delivery | a peer gets the chunks and the small messages that it asks for |
-| clients | a request stays queued until it is decided; only overload rejects one |
-| history | a certified snapshot is kept and logged, and older decisions are pruned |
+| delivery | statuses are true and regular; a peer gets what its status calls for, and no needless large copy |
+| clients | a request stays queued until it is decided and answered; only overload rejects one, and it does |
+| history | the log leads to the ledger; snapshots are taken, certified, lent and pruned when they are due |
+| download | a certified offer starts a download, which retries, leaves a dead snapshot and keeps true chunks |
 
 Keep all modules in this package: a hunt counts those next to the core as part of the protocol's coverage.
 """

@@ -15,6 +15,8 @@ from nodes.design_choices import departs
 
 RETRY_TICKS = 4
 """the most ticks before the first retry for a small chunk. Later ones may back off exponentially"""
+HASTY_MAX = 5
+"""the most retries in a row within two ticks each. Without a backoff, a slow link would fill with copies"""
 
 
 class Download:
@@ -23,22 +25,27 @@ class Download:
     def __init__(self, seen: Observed) -> None:
         self._seen, self._core = seen, seen.core
         self._offers: dict[int, Offer] = {}
-        """the certified offers by height"""
+        self._newest: dict[str, int] = {}
+        """the certified offers by height, and the greatest height that each peer has offered"""
         self.offer: Offer | None = None
         """the snapshot whose chunks it last requested, until its download ends"""
         self._owing: dict[str, int] = {}
-        """peer -> the chunk that it was asked for"""
+        self._failing: set[str] = set()
+        """peer -> the chunk that it was asked for, and the peers that had to be asked for theirs again"""
         self._received: set[int] = set()
         self._liars: set[str] = set()
         """the peers that sent a false chunk. That may have cancelled a request of the same step"""
         self._doubted: set[str] = set()
         """the peers that may have timed out in this download"""
+        self._retries: dict[str, tuple[int, int]] = {}
+        """peer -> the tick of its latest request, and the number of hasty retries up to it"""
         self._began = self._asked = 0
         """the ticks of the first and the latest request"""
         self._chunk_ticks = 0
 
-    def receive_offer(self, m: Offer) -> None:
+    def receive_offer(self, peer: str, m: Offer) -> None:
         if certifies(m.proof, m.height, m.chunks, self._seen.quorum):
+            self._newest[peer] = max(m.height, self._newest.get(peer, 0))
             self._offers = {h: kept for h, kept in self._offers.items() if h >= self._seen.height}
             self._offers[m.height] = m
             if len(m.chunks) > 1:
@@ -50,6 +57,7 @@ class Download:
             self._liars.add(peer)
         if self.offer is not None and (m.height, m.number) == (self.offer.height, self._owing.get(peer)):
             del self._owing[peer]
+            self._failing.discard(peer)
             if peer not in self._liars and chunk_digest(m.text) == self.offer.chunks[m.number]:
                 self._received.add(m.number)
 
@@ -62,18 +70,53 @@ class Download:
             )
             if old is None:
                 self._began = seen.ticks
-            elif alone and old.height >= seen.height and len(self._doubted | self._liars) <= seen.f:
-                departs("the node abandoned a snapshot that at most f peers had failed to serve")
+            elif alone and old.height >= seen.height:
+                if self._is_vouched(old.height):
+                    departs("the node abandoned a snapshot that f+1 peers offered")
+                if len(self._doubted | self._liars) <= seen.f:
+                    departs("the node abandoned a snapshot that at most f peers had failed to serve")
+            if alone and m.height < self._floor():
+                departs("the node chose an older snapshot than f+1 peers offered")
             self._doubted.clear()
-            self.offer, self._owing, self._received = self._offers[m.height], {}, set()
-        if self._owing.get(peer) == m.number or not alone:
+            self.offer, self._owing, self._failing, self._received = self._offers[m.height], {}, set(), set()
+        is_retry = self._owing.get(peer) == m.number
+        if is_retry or not alone:
             self._doubted.add(peer)
+        asked, hasty = self._retries.get(peer, (0, 0))
+        if hasty > HASTY_MAX:
+            departs(f"the node kept repeating a request to {peer} without backing off")
+        self._retries[peer] = seen.ticks, hasty + 1 if alone and is_retry and seen.ticks - asked <= 2 else 0
+        if alone and is_retry:
+            self._failing.add(peer)
+        elif alone and m.number in self._received:
+            departs(f"the node requested chunk {m.number}, which it had received")
         self._owing[peer], self._asked = m.number, seen.ticks
+
+    def _floor(self) -> int:
+        """Return the greatest height that the offers of f+1 peers reach."""
+        return max(sorted(self._newest.values(), reverse=True)[self._seen.f :], default=0)
+
+    def _is_vouched(self, height: int) -> bool:
+        return [*self._newest.values()].count(height) > self._seen.f
 
     def check_response(self, m: Offer) -> None:
         """Check a step whose only event was this offer."""
-        if self.offer is None and self._offers.get(m.height) is m and m.height >= self._core.height:
+        if self._offers.get(m.height) is not m or m.height < self._core.height:
+            return
+        if self.offer is None:
             departs(f"the node ignored the offer of a snapshot for height {m.height}")
+            return
+        usable = {
+            height for height in self._newest.values() if height >= max(self._floor(), self._core.height)
+        }
+        if (
+            not usable <= {self.offer.height}
+            and len(self._failing) > self._seen.f
+            and (not self._is_vouched(self.offer.height))
+        ):
+            departs(
+                f"the node stayed with the snapshot for height {self.offer.height}, which f+1 peers failed to serve"
+            )
 
     def settle(self, offer: Offer) -> None:
         """Check a step during the download of ``offer``."""

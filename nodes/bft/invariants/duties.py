@@ -11,22 +11,25 @@ from nodes.bft.invariants import holdings
 from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.invariants.clients import Clients
 from nodes.bft.invariants.delivery import Delivery
+from nodes.bft.invariants.download import Download
 from nodes.bft.invariants.evidence import Evidence
 from nodes.bft.invariants.history import History
 from nodes.bft.invariants.observed import Observed
 from nodes.bft.invariants.progress import Progress
 from nodes.bft.messages import (
     NO_ROUND,
+    PREVOTE,
     PROPOSAL,
-    Checkpoint,
+    Certificate,
+    Chunk,
     ChunkRequest,
+    Offer,
     Proposal,
     Requests,
     Spoke,
     Statement,
     Status,
 )
-from nodes.description import Host, WatchesHosts
 from nodes.design_choices import departs
 from nodes.invariants.declared import Step
 from nodes.invariants.tables import Tables
@@ -39,6 +42,7 @@ from nodes.kernel import (
     Reply,
     Request,
     Send,
+    SetTimer,
     Start,
     Stored,
     Timer,
@@ -55,7 +59,7 @@ LIMITS: dict[str, Any] = {
 }
 
 
-class Duties(WatchesHosts):
+class Duties:
     """A node holds nothing forged, and does all that its authentic messages, requests and timers oblige it to."""
 
     tolerates_byzantine = True
@@ -68,8 +72,7 @@ class Duties(WatchesHosts):
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
             self._signatures = self._signatures or Signatures(member, effects)
-            host = self.hosts.get(node)  # a core that is embedded in another has none
-            self._processes[node] = _Process(member.core, self._signatures, host, event.recovered)
+            self._processes[node] = _Process(member.core, self._signatures, event.recovered)
         self._processes[node].step(event if type(event) is list else (event,), effects, now)
         if type(event) is Timer and event.name == "status":
             self._tables.tick(member.core, Step(node, event, now.monotonic_ns), len(member.core.members))
@@ -78,22 +81,27 @@ class Duties(WatchesHosts):
 class _Process:
     """The checks of one process of a node."""
 
-    def __init__(
-        self, core: Any, signatures: Signatures, host: Host | None, recovered: Sequence[Any]
-    ) -> None:
+    def __init__(self, core: Any, signatures: Signatures, recovered: Sequence[Any]) -> None:
         self._core, self._signatures = core, signatures
         self._seen = seen = Observed(core)
         self._history = History(seen)
         for record in recovered:
             if type(record) is Spoke:
                 seen.note_signed(record.statement)
-        self._progress = Progress(seen, host)
+            else:
+                self._history.log(record, is_new=False)
+        self._history.settle()
+        self._progress = Progress(seen, signatures)
         self._evidence = Evidence(seen, signatures)
         self._clients = Clients(seen, signatures)
         self._delivery = Delivery(seen)
+        self._download = Download(seen)
+        self._proposed: tuple[int, int] | None = None
+        """the height and round of the proposal that it has signed in this step"""
 
     def step(self, events: Sequence[Any], effects: Sequence[Effect], now: Now) -> None:
-        received = None
+        seen, alone = self._seen, len(events) == 1
+        seen.now_ns, ticks, received = now.monotonic_ns, seen.ticks, None
         for event in events:
             if type(event) is not Receive:
                 self._take(event)
@@ -101,9 +109,14 @@ class _Process:
                 self._receive(event.src, event.message)
                 received = event
         if effects:
-            self._perform(effects, now)
-        if len(events) == 1 and received is not None and type(received.message) in (Status, ChunkRequest):
-            self._delivery.check_response(received.src, received.message)
+            self._perform(effects, alone=alone)
+        if seen.ticks != ticks:
+            self._delivery.tick(alone=alone)
+        if alone and received is not None and (kind := type(received.message)) is not Statement:
+            if kind is Status or kind is ChunkRequest:
+                self._delivery.check_response(received.src, received.message, effects)
+            elif kind is Offer:
+                self._download.check_response(received.message)
         self._settle()
 
     def _is_authentic(self, peer: str, m: Any) -> bool:
@@ -122,13 +135,20 @@ class _Process:
         has_moved = core.height != seen.height
         if has_moved or core.round != seen.round or self._progress.has_news or clients.arrived:
             self._progress.settle()
+        if self._delivery.unsent or self._delivery.unmarked:
+            self._delivery.settle()
         if has_moved:
+            holdings.check_relevance(seen)
             self._history.settle()
-            seen.signed = {height: own for height, own in seen.signed.items() if height >= core.height}
-        if has_moved or clients.arrived or len(clients.queued) != len(core.pool):
             clients.settle()
+        elif clients.arrived or len(clients.queued) != len(core.pool):
+            clients.settle()
+        if self._download.offer is not None:
+            self._download.settle(self._download.offer)
         if self._evidence.unreported:
             departs("the node received two conflicting statements, and did not report them")
+        if has_moved:
+            seen.signed = {height: own for height, own in seen.signed.items() if height >= core.height}
         seen.height, seen.round, seen.valid = core.height, core.round, core.valid
 
     def _take(self, event: Any) -> None:
@@ -138,25 +158,37 @@ class _Process:
         elif type(event) is Timer:
             if event.name == "status":
                 self._seen.ticks += 1
-                self._delivery.tick()
-            self._progress.fire()
+                self._delivery.begin_tick()
+                holdings.check_relevance(self._seen)
+            self._progress.end_timer(event.name, fired=True)
         elif type(event) is Request:
             self._clients.request(event)
 
     def _receive(self, peer: str, m: Any) -> None:
         seen, kind = self._seen, type(m)
+        seen.heard_ns[peer] = seen.now_ns
         if kind is Statement:
+            self._delivery.receive_vote(peer)
+            self._history.receive_height(peer, m.height)
             if m.height >= seen.height:
                 self._hear(m, counts=m.kind != PROPOSAL)
         elif kind is Status:
+            seen.note_status(peer, m)
             self._delivery.receive_status(peer, m)
+            self._history.receive_height(peer, m.height)
         elif kind is Proposal:
             said = m.statement
             self._hear(said, counts=said.by == seen.proposer(said.height, said.round))
+        elif kind is Certificate and m.kind == PREVOTE:
+            self._progress.receive_prevotes(m)
         elif kind is Requests:
             self._clients.arrived += m.batch
+        elif kind is Offer:
+            self._download.receive_offer(peer, m)
+        elif kind is Chunk:
+            self._download.receive_chunk(peer, m)
         elif kind is ChunkRequest:
-            self._history.requested.add(m.height)
+            self._history.receive_request(peer, m)
 
     def _hear(self, said: Statement, *, counts: bool) -> None:
         if counts:
@@ -164,9 +196,9 @@ class _Process:
         if said.signature not in self._signatures.honest:
             self._evidence.receive(said)
 
-    def _perform(self, effects: Sequence[Effect], now: Now) -> None:
+    def _perform(self, effects: Sequence[Effect], *, alone: bool) -> None:
         sent: list[tuple[Any, list[str]]] = []
-        proposed = None
+        self._proposed = None
         for effect in effects:
             if type(effect) is Send:
                 if sent and sent[-1][0] is effect.message:
@@ -176,30 +208,45 @@ class _Process:
             elif type(effect) is Trace:
                 self._evidence.trace(effect)
                 if effect.kind == "decide":
-                    self._clients.decide(len(effect.data["batch"]), now.monotonic_ns)
+                    self._clients.decide(len(effect.data["batch"]))
             elif type(effect) is Persist:
-                proposed = self._write(effect) or proposed
+                self._write(effect)
+            elif type(effect) is SetTimer:
+                self._progress.set_timer(effect)
             elif type(effect) is Reply:
                 self._clients.reply(effect)
             elif type(effect) is CancelTimer:
-                self._progress.has_news = True
+                self._progress.end_timer(effect.name, fired=False)
         for message, peers in sent:
-            self._delivery.send(peers, message)
-            self._signatures.check_sent(self._core.id, message)
-            if type(message) is Proposal and (message.statement.height, message.statement.round) == proposed:
-                self._clients.propose(message)
+            self._send(peers, message, alone=alone)
 
-    def _write(self, effect: Persist) -> tuple[int, int] | None:
-        """Note a write. If it proposes a new value, return the height and round."""
+    def _write(self, effect: Persist) -> None:
         if effect.sync:
             self._seen.written = effect.token
-        proposed = None
         for record in effect.records:
-            if type(record) is Checkpoint:
-                self._history.log(record)
-            elif type(record) is Spoke and not effect.compacts:
-                self._seen.note_signed(said := record.statement)
+            if type(record) is not Spoke:
+                self._history.log(record, is_new=True)
+            elif not effect.compacts:
+                said = record.statement
+                self._seen.note_signed(said)
                 self._progress.sign(said)
+                self._delivery.sign(said)
                 if (said.kind, said.height, said.valid_round) == (PROPOSAL, self._core.height, NO_ROUND):
-                    proposed = said.height, said.round
-        return proposed
+                    self._proposed = said.height, said.round
+
+    def _send(self, peers: Sequence[str], m: Any, *, alone: bool) -> None:
+        self._delivery.send(peers, m)
+        self._signatures.check_sent(self._core.id, m)
+        if type(m) is ChunkRequest:
+            for peer in peers:
+                self._download.request(peer, m, alone=alone)
+        elif type(m) is Offer:
+            self._history.offer(peers, m, alone=alone)
+        elif type(m) is Chunk:
+            self._history.serve(m)
+        elif type(m) is Status and m.fetching and alone:
+            if not self._download.offer and (not self._core.sync.fetches):
+                departs("the node reported a download without one")
+        elif type(m) is Proposal and (m.statement.height, m.statement.round) == self._proposed:
+            self._clients.propose(m)
+            self._history.propose(m)

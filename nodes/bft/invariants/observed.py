@@ -11,6 +11,7 @@ from nodes.bft.messages import (
     Certificate,
     Command,
     Statement,
+    Status,
 )
 from nodes.request_limits import rejection
 
@@ -49,11 +50,28 @@ class Observed:
         self.round: int = core.round
         self.valid: Certificate | None = core.valid
         """the core's height, round and valid value before the step"""
+        self.now_ns = 0
         self.ticks = 0
         self.written = self.stored = 0
         """the tokens of the latest sync that it has begun, and of the latest that has completed"""
+        self.heard_ns: dict[str, int] = {}
+        self.statuses: dict[str, Status] = {}
+        """peer -> when its latest authentic message arrived, and its latest status"""
+        self.upgraded: set[str] = set()
+        self.vouchers: set[str] = set()
+        """the peers that have ever reported a version, and those that have reported that all have one"""
         self.signed: dict[int, dict[tuple[int, str], Statement]] = {}
         """undecided height -> (round, kind) -> the statement in its log"""
+
+    def note_status(self, peer: str, m: Status) -> None:
+        self.statuses[peer] = m
+        if m.version >= 1:
+            self.upgraded.add(peer)
+        if m.all_upgraded:
+            self.vouchers.add(peer)
+
+    def may_all_be_upgraded(self) -> bool:
+        return len(self.upgraded) == len(self.peers) or len(self.vouchers) > self.f
 
     def proposer(self, height: int, round_: int) -> str:
         return self.members[(height + round_) % len(self.members)]

@@ -18,9 +18,12 @@ from nodes.bft.messages import (
     Checkpoint,
     Decided,
     Locked,
+    Offer,
     Proposal,
     Spoke,
     Statement,
+    content_of,
+    value_of,
 )
 from nodes.declarations import never_decreases
 from nodes.design_choices import departs
@@ -30,8 +33,13 @@ from nodes.kernel import Effect, Now, Persist, Send, Start, Stored, Trace
 ORDER = {PROPOSAL: 0, PREVOTE: 1, PRECOMMIT: 2}
 UNSYNCED = 1 << 62
 """in place of a token: no sync covers the write yet"""
-ROUNDS = never_decreases("(height, round)", lambda core: (core.height, core.round))
-VALID = never_decreases("(height, valid round)", lambda c: (c.height, c.valid.round if c.valid else NO_ROUND))
+ROUNDS = never_decreases(
+    "(height, round)",
+    lambda core: {
+        "present": (core.height, core.round),
+        "valid": (core.height, core.valid.round if core.valid else NO_ROUND),
+    },
+)
 
 Claim = tuple[str, int, str | None, int]
 """what a statement says at its height: (kind, round, value, valid round)"""
@@ -56,6 +64,8 @@ class _Height(msgspec.Struct):
     """the round and the ``ORDER`` of its latest statement"""
     lock: Certificate | None = None
     """the latest lock in its log"""
+    shared: set[tuple[str, int]] = set()
+    """(peer, round) of each quorum of prevotes that it has sent"""
 
     @property
     def locked_round(self) -> int:
@@ -74,7 +84,10 @@ class _Process:
         self.unsynced: list[tuple[_Height, Claim]] = []
         self.state: tuple[int, int, int, int] = (0, 0, NO_ROUND, NO_ROUND)
         """height, round, locked round and valid round after the last step"""
-        self._rounds, self._valid = NeverDecreases(ROUNDS), NeverDecreases(VALID)
+        self._rounds = NeverDecreases(ROUNDS)
+        self.sent: Any = None
+        self.snapshots: dict[int, int] = {}
+        """height -> the token of the write that first held that snapshot, for the latest one"""
         for record in recovered:
             if type(record) is Spoke:
                 said, at = record.statement, self.at(record.statement.height)
@@ -89,6 +102,8 @@ class _Process:
     def write(self, effect: Persist) -> None:
         if effect.compacts:
             self._compact(effect.records)
+            height = effect.records[0].height
+            self.snapshots = {height: self.snapshots.get(height, effect.token)}
         for record in () if effect.compacts else effect.records:
             if type(record) is Spoke:
                 self._speak(record.statement)
@@ -103,13 +118,19 @@ class _Process:
             self.unsynced.clear()
 
     def _compact(self, records: Sequence[Any]) -> None:
-        """A new log keeps the votes and locks of the heights that it does not decide."""
+        """A new log has no gap, and keeps the votes and locks of the heights that it does not decide."""
         top, kept = 0, set()
         for record in records:
             if type(record) is Checkpoint:
                 top = record.height
             elif type(record) is Decided:
-                top += 1
+                decided, top = record.certificate, top + 1
+                assert decided.height == top, (
+                    f"the node's compacted log had the decision for height {decided.height}; expected height {top}"
+                )
+                assert value_of(*content_of(decided)) == decided.value, (
+                    f"the node's compacted log had no batch that matches the decision for height {top}"
+                )
             elif type(record) in (Spoke, Locked):
                 said = record.statement if type(record) is Spoke else record.certificate
                 kept.add((type(record), said.height, _claim(said)))
@@ -143,9 +164,11 @@ class _Process:
         self.unsynced.append((at, _claim(said)))
         if said.round:
             self._reached(said.height, said.round)
-        if said.value is None:  # nil is always safe
-            return
-        if said.kind == PRECOMMIT:  # line 36
+        if said.value is None:
+            voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
+            if voters < self.quorum and (not self._passed(at, said.round)):
+                departs(f"the node signed a {name_of(said)} after receiving only {voters} prevotes")
+        elif said.kind == PRECOMMIT:  # line 36
             assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
                 f"the node signed a {name_of(said)} without first logging a lock on that value"
             )
@@ -190,13 +213,32 @@ class _Process:
         )
 
     def send(self, effect: Send) -> None:
-        """A statement leaves only once it is durable."""
+        """A statement or an offer leaves only once it is durable, and a batch only if it is valid and whole."""
         message = effect.message
+        if type(message) is Offer:
+            if self.snapshots.get(message.height, 0) > max(self.stored, effect.after or 0):
+                departs(
+                    f"the node offered its snapshot for height {message.height} before logging it durably"
+                )
+        elif type(message) is Certificate and message.kind == PREVOTE:
+            self.at(message.height).shared.add((effect.to, message.round))
+        elif type(message) is Proposal and message.statement.by != self.core.id:
+            assert (
+                message.statement.height < self.core.height or message.statement.value in self.core.values
+            ), f"the node forwarded a {name_of(message.statement)}, which it did not hold as valid"
         said = message.statement if type(message) is Proposal else message
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
             assert token <= self.stored or token <= (effect.after or 0), (
                 f"the node sent its {name_of(said)} before logging it durably"
+            )
+        elif type(message) is Certificate and message is not self.sent:
+            self.sent = message
+            assert len(message.signatures) >= self.quorum, (
+                f"the node sent a certificate without a quorum of signatures ({name_of(message)})"
+            )
+            assert message.bare or value_of(*content_of(message)) == message.value, (
+                f"the node sent the {name_of(message)} with a batch that did not match the signed hash"
             )
 
     def settle(self, event: object, now: Now) -> None:
@@ -208,24 +250,39 @@ class _Process:
             f"at height {core.height}, the node's locked round was {core.locked_round}, but its log "
             f"recorded round {at.locked_round}"
         )
+        assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
+            f"the node was at step {core.step} of round {core.round}, which precedes a statement that it had "
+            f"signed in round {at.last[0]}"
+        )
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
                 f"the node's tally showed a quorum ({name_of(said)}), but the node was still at that height, "
                 f"with {_valid_round(state[3])}"
             )
+        if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
+            to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6
+            knows = to == core.id or any((said.by, said.value) == (to, valid.value) for said in ended)
+            if not knows and (to, valid.round) not in at.shared:
+                departs(
+                    f"the node counted a quorum of precommits in round {core.round}, but had not sent its "
+                    f"certificate to the next proposer, {to} "
+                    f"({name_of(valid)})"
+                )
         if state == before:
             return
         self.state = state
         if state[0] != before[0]:
             self.heights = {height: kept for height, kept in self.heights.items() if height >= core.height}
-        step = Step(core.id, event, now.monotonic_ns)
-        if state[:2] != before[:2]:
-            self._rounds(core, step)
-        if state[3] != before[3]:
-            self._valid(core, step)
+        self._rounds(core, Step(core.id, event, now.monotonic_ns))
+        assert state[3] >= state[2], (
+            f"the node's valid round ({state[3]}) was earlier than its locked round ({state[2]})"
+        )
         if core.round:
             self._reached(core.height, core.round)
         if valid is not None:
+            assert valid.height == core.height, (
+                f"the node was at height {core.height}, but its valid value was from height {valid.height}"
+            )
             self._certified(valid, PREVOTE)
 
 
@@ -243,19 +300,26 @@ class Voting:
         process, acted = self._processes[node], type(event) is Start
         if type(event) is Stored:
             process.stored = event.token
-        sent, after = None, None
+        last = None
         for effect in effects:
             if type(effect) is Send:
-                if effect.message is not sent or effect.after != after:
-                    sent, after = effect.message, effect.after
+                if (sent := (effect.message, effect.after)) != last or type(effect.message) is Certificate:
                     process.send(effect)
+                last = sent
             elif type(effect) is Trace and effect.kind == "heard":
                 data = effect.data
                 claim = data["kind"], data["round"], data["value"], data["valid_round"]
-                process.at(data["height"]).heard.setdefault(claim, set()).add(data["by"])
+                at = process.at(data["height"])
+                at.heard.setdefault(claim, set()).add(data["by"])
+                if (
+                    data["by"] == node
+                    and data["kind"] != PROPOSAL
+                    and (at.logged.get(claim, 0) > process.stored)
+                ):
+                    departs(f"the node counted its own {data['kind']} before logging it durably")
             elif type(effect) is Persist:
                 process.write(effect)
                 acted = True
         core = process.core
-        if acted or (effects and (core.tally.agreed or core.round or core.valid is not None)):
+        if acted or core.tally.agreed or core.round or core.valid is not None:
             process.settle(event, now)

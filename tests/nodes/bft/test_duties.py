@@ -6,20 +6,24 @@ from functools import partial
 from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from harness.planning.random_streams import Streams
-from nodes.bft.core import Tendermint
+from nodes.bft.core import RECEIVERS, Tendermint
 from nodes.bft.forgery import near_miss
 from nodes.bft.member import Member
 from nodes.bft.messages import (
     PRECOMMIT,
     Certificate,
     Chunk,
+    ChunkRequest,
     Offer,
+    Proposal,
     Requests,
     Statement,
     Status,
 )
+from nodes.bft.pool import Pool
 from nodes.bft.rules import MS, PROPOSE, Rules
 from nodes.bft.state_sync import StateSync
 from nodes.bft.transfers import LARGE_BYTES
@@ -107,8 +111,42 @@ def interrupted_download():
     assert chain.told("n0", "restored")
 
 
+def loan():
+    chain = lagging(2, snapshot_heights=1)
+    chain.give("n1", Receive("n0", ChunkRequest(1, 0)))
+    grow(chain, 8)
+
+
+def failed_reads():
+    chain = checked_chain(snapshot_heights=1)
+    for number in range(1, 10):
+        chain.ask("c", number, {"type": "read", "key": "x"})
+
+
+def small_limits():
+    chain = checked_chain(pool_max=3, batch_bytes=300, large_bytes=350)
+    for client in "abcd":
+        chain.ask(client, 1, write(1), "n0")
+    tick(chain, 5)
+    for timer in (PROPOSE, PRECOMMIT) * 4:
+        chain.pass_time(timer)
+    assert len(chain.told("n0", "decide")) > 1
+
+
+def unanswered_download():
+    chain = lagging(5, snapshot_heights=1)
+    chain.lost = lambda _src, _dst, m: type(m) is Chunk
+    tick(chain, 20, "n0")
+
+
 def compact_without_votes(core, summary):
     core.compacted = core._persist(summary, compacts="whole")
+
+
+def keep_values(core, reset=Rules._reset):
+    values = getattr(core, "values", {})
+    reset(core)
+    core.values = values
 
 
 def verifying(kind, result, verified=Member._verified):
@@ -134,22 +172,43 @@ def keep_chunks(sync, offer, begin=StateSync._begin):
     sync._chunks |= old
 
 
+def first_offer(sync, *args, take=StateSync.take_offer):
+    return [] if sync.fetches else take(sync, *args)
+
+
+def boast(core, status=Tendermint._status, **marks):
+    return replace(status(core, **marks), proposed=True)
+
+
 @pytest.mark.parametrize(
     ("steps", "target", "broken", "why"),
     [
+        (steady, "core.RULES", without(Rules._proposes), "did not propose"),
         (steady, "core.RULES", without(Rules._prevotes), "did not vote"),
         (steady, "core.RULES", without(Rules._precommits), "did not precommit"),
         (steady, "core.RULES", without(Rules._waits), f"{PROPOSE} timer"),
         (steady, "core.Tendermint._is_busy", skip, "rested"),
+        (steady, "core.Tendermint._status", boast, "status claimed"),
+        (steady, "rules.Rules._may_prevote", skip, "neither a timeout"),
+        (steady, "rules.fits", skip, "rejected an honest"),
+        (steady, "core.RECEIVERS", {**RECEIVERS, Proposal: lambda *_: False}, "did not keep"),
+        (steady, "rules.Rules._next_batch", lambda _: (), "passed over"),
         (steady, "rules.Rules._has_work", lambda core: bool(core.at_tick), "nothing to decide"),
+        (steady, "rules.Rules._has_work", lambda _: True, "reported work"),
+        (steady, "pool.Pool._remove", skip, "kept a decided"),
+        (steady, "core.Tendermint._go_on", lambda core, _: core._reset(), "neither responded"),
         (steady, "sessions._ALL", 0, "session was wrong"),
+        (steady, "rules.Rules._certifies", skip, "name the snapshot"),
         (steady, "core.Tendermint._compact", skip, "log the snapshot"),
         (steady, "ledger.Ledger._prune", skip, "kept the decisions"),
+        (steady, "ledger.Ledger._certified_at", lambda _: 9, "no new snapshot"),
         (steady, "member.signed_bytes", lambda *_: b"", "false signature"),
         (stalled, "core.Tendermint._missed", withholding(Statement), "that it needed"),
         (stalled, "core.Tendermint._missed", withholding(Certificate), "that it needed"),
+        (stalled, "core.Tendermint._tick", Tendermint._set_tick, "no status"),
         (stalled, "core.Tendermint._resume", resume_silently, "counted 0 votes"),
         (later_round, "backlog.Backlog.keep", skip, "later rounds"),
+        (later_round, "rules.Rules._shares_locks", skip, "without the quorum"),
         (equivocation, "vote_log.VoteLog._contradict", skip, "did not report"),
         (steady, "vote_log.VoteLog._contradict", lambda *_: True, "do not conflict"),
         (near_misses, "member.Member._signed_by_member", lambda *_: True, "forged"),
@@ -158,17 +217,31 @@ def keep_chunks(sync, offer, begin=StateSync._begin):
         (forwarded, "core.is_admissible", skip, "dropped the undecided"),
         (partial(overload, 1), "pace.Pace.batches", skip, "did not reject"),
         (partial(overload, 10_000), "pace.Pace.batches", lambda *_: 1, "without overload"),
+        (large_decision, "core.Tendermint._mark_large_messages", skip, "without a mark"),
+        (large_decision, "core.Tendermint._send_deferred", skip, "that it needed"),
+        (large_decision, "transfers.Transfers.must_wait", skip, "on its way"),
+        (large_decision, "rules.Rules._transfer_ms", lambda *_: 0, "expected at least"),
         (interrupted_download, "core.Tendermint._offer", skip, "that it needed"),
         (interrupted_download, "state_sync.StateSync.take_offer", lambda *_: [], "ignored the offer"),
+        (interrupted_download, "state_sync.StateSync.take_offer", first_offer, "failed to serve"),
         (interrupted_download, "state_sync.StateSync.tick", lambda *_: [], "did not repeat"),
         (interrupted_download, "state_sync.StateSync._begin", keep_chunks, "no part"),
         (interrupted_download, "core.Tendermint._restore", skip, "did not install"),
         (steady, "ledger.Ledger._load", skip, "restart would change"),
         (steady, "sessions.Sessions.data", lambda _: {}, "node's sessions"),
         (steady, "core.Tendermint._compact", compact_without_votes, "rehearsal.*compaction dropped"),
-        (later_round, "core.Tendermint._resume", skip, "restart would lower"),
+        (later_round, "core.Tendermint._resume", skip, "rehearsal.*locked round"),
+        (steady, "rules.Rules._reset", keep_values, "earlier height"),
+        (steady, "core.Tendermint._count_upgraded", lambda _: 4, "were upgraded"),
         (forwarded, "member.Member._verified", verifying(Status, None), "refused an honest"),
         (near_misses, "member.Member._verified", verifying(Offer, ()), "kept a forged"),
+        (small_limits, "core.Pool", lambda sessions, *_: Pool(sessions), "pool_max"),
+        (small_limits, "pool.Pool.for_idle_peer", skip, "that it needed"),
+        (unanswered_download, "state_sync.StateSync._step", lambda _: 0, "backing off"),
+        (interrupted_download, "ledger.Ledger.chunk", lambda *_: "", "false chunk"),
+        (interrupted_download, "ledger.Ledger._bytes_after", lambda *_: 0, "of a loan"),
+        (failed_reads, "sessions.data_of", lambda reply: reply, "text of an error"),
+        (loan, "ledger.Ledger.lend", skip, "discarded the snapshot"),
     ],
 )
 def test_a_neglected_duty_is_reported(monkeypatch, steps, target, broken, why):
@@ -176,7 +249,3 @@ def test_a_neglected_duty_is_reported(monkeypatch, steps, target, broken, why):
     monkeypatch.setattr(f"nodes.bft.{target}", broken)
     with pytest.raises(AssertionError, match=why):
         steps()
-
-
-def test_a_large_decision_need_not_be_repeated_while_it_is_on_its_way():
-    large_decision()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from copy import deepcopy
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -12,8 +14,9 @@ from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
 from nodes.bft import rules
 from nodes.bft.allowance import Allowance
-from nodes.bft.core import RECEIVERS
-from nodes.bft.invariants import Execution, Voting
+from nodes.bft.config import BftConfig
+from nodes.bft.core import RECEIVERS, Tendermint
+from nodes.bft.invariants import Execution, Timeouts, Voting
 from nodes.bft.ledger import Ledger
 from nodes.bft.member import Member
 from nodes.bft.messages import (
@@ -22,15 +25,17 @@ from nodes.bft.messages import (
     PROPOSAL,
     Certificate,
     Chunk,
+    ChunkRequest,
     Command,
     Proposal,
     Statement,
     Status,
     value_of,
 )
-from nodes.bft.rules import Rules
+from nodes.bft.rules import MS, PROPOSE, RULES, Rules
+from nodes.bft.state_sync import StateSync
 from nodes.bft.system import sign
-from nodes.kernel import Persist, Receive, Send
+from nodes.kernel import Persist, Receive, Send, SetTimer, Start, Timer, Trace
 from tests.nodes.bft.chain import NOW, Chain, nothing, write
 from tests.nodes.bft.checked import checked_chain, grow, lagging
 
@@ -73,6 +78,20 @@ def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
         scenario()
 
 
+@pytest.mark.parametrize(("timer", "must_grow"), [(PROPOSE, True), ("wake", False)])
+def test_only_the_timer_of_a_step_times_a_round_out(timer, must_grow):
+    config, pool = BftConfig(), SimpleNamespace(oldest=lambda: ("c1", 1), bytes=0)
+    core = SimpleNamespace(height=1, round=0, step=PROPOSE, speakers={"n1", "n2"}, liars_max=1)
+    core.config, core.pool, core.sizes, core.ledger = config, pool, {}, SimpleNamespace(decisions=[])
+    timeouts, member = Timeouts(), SimpleNamespace(core=core)
+    timeouts("n0", member, Start(()), [], NOW)
+    timeouts("n0", member, Timer(timer), [SetTimer(timer, 1, 1)], NOW)
+    core.height, unchanged_ns = 2, config.propose_ms * MS
+    effects = [Trace("decide", {"height": 1, "round": 1}), SetTimer(PROPOSE, unchanged_ns, unchanged_ns)]
+    with pytest.raises(AssertionError) if must_grow else nullcontext():
+        timeouts("n0", member, Receive("n1", None), effects, NOW)
+
+
 def reordered_decisions():
     chain = lagging(3)
     first, *later = chain.members["n1"].core.ledger.decisions
@@ -91,6 +110,12 @@ def download():
     assert chain.told("n0", "restored")
 
 
+def stalled_download():
+    chain = lagging(3, snapshot_heights=1)
+    chain.give("n0", Receive("n1", chain.members["n1"].core.ledger.offer()))
+    chain.pass_time("status", "n0")
+
+
 def download_with_chunks(heights_ago=0, numbers_on=0):
     """Give n0 a chunk from each peer during a download. By default, these are the chunks that it requested."""
     chain = lagging(3, snapshot_heights=1, chunk_chars=16)
@@ -107,6 +132,36 @@ def download_with_chunks(heights_ago=0, numbers_on=0):
 @pytest.mark.parametrize("late", [{"heights_ago": 1}, {"numbers_on": 1}])
 def test_a_late_chunk_does_not_count_as_the_response_to_a_newer_request(late):
     download_with_chunks(**late)
+
+
+def overtaken_download():
+    chain = lagging(3, snapshot_heights=1)
+    ledger = chain.members["n1"].core.ledger
+    for message in (ledger.offer(), *ledger.decisions):
+        chain.give("n0", Receive("n1", message))
+    chain.pass_time("status", "n0")
+
+
+def early_offer():
+    chain = checked_chain(snapshot_heights=1)
+    chain.ask("c", 1, write(1))
+    chain.away.add("n0")
+    chain.ask("c", 2, write(2))
+    member = chain.members["n0"]
+    member.handle(Receive("n1", chain.members["n1"].core.ledger.decisions[-1]), NOW)
+    member.handle(Receive("n3", ChunkRequest(9, 0)), NOW)
+
+
+def split_lock():
+    def lost(_src, dst, message):
+        return (
+            dst != "n0" and isinstance(message, Statement) and (message.kind, message.by) == (PREVOTE, "n1")
+        )
+
+    chain = checked_chain(lost=lambda src, dst, m: lost(src, dst, m) or (dst == "n2" and type(m) is Proposal))
+    chain.ask("c", 1, write(1))
+    for timer in ("propose", PREVOTE):
+        chain.pass_time(timer)
 
 
 def malformed_proposal():
@@ -131,22 +186,61 @@ def unheard_request():
         chain.pass_time("status", "n0")
 
 
+def ask_one(core, src, ask=Tendermint._ask):
+    if not core.asked:
+        ask(core, src)
+
+
 def drop_early(core, reset=Rules._reset):
     core.early = {}
     reset(core)
+
+
+def ask_first(sync, peers, request=StateSync._request):
+    return request(sync, [peer for peer in peers if peer == "n1"])
+
+
+def ask_once(sync, peers, request=StateSync._request):
+    return [] if sync._chunks else request(sync, peers)
+
+
+def offer_at_once(core, src):
+    core._respond(src, "offer", core.ledger.offer())
+
+
+def relay(core, src, _status):
+    core._out += [Send(src, proposal) for proposal in core.proposals.values()]
+    return False
 
 
 def constant_timeouts(core, name, base_ms, time=Rules._time):
     return time(core, name, base_ms - core.round * core.config.growth_ms)
 
 
+def carrying(rounds, time=Rules._time):
+    def carry(core, name, base_ms):
+        core.carried = rounds * (core.height - 1)
+        return time(core, name, base_ms)
+
+    return carry
+
+
 @pytest.mark.parametrize(
     ("steps", "target", "broken", "why"),
     [
+        (reordered_decisions, "core.Tendermint._ask", ask_one, "reported a later height"),
         (reordered_decisions, "core.Tendermint._reset", drop_early, "had received the decision"),
         (download, "ledger.Ledger.chunk", lambda *_: None, "requested chunk"),
+        (stalled_download, "state_sync.StateSync._request", ask_first, "have stalled"),
+        (download_with_chunks, "state_sync.StateSync._request", ask_once, "have stalled"),
+        (overtaken_download, "state_sync.StateSync._stop", lambda _: None, "had already passed"),
+        (early_offer, "core.Tendermint._offer", offer_at_once, "before logging it durably"),
+        (split_lock, "core.RULES", [rule for rule in RULES if rule is not Rules._shares], "next proposer"),
         (malformed_proposal, "pool.is_admissible", lambda _: True, "malformed request"),
-        (unheard_request, "rules.Rules._time", constant_timeouts, "was only"),
+        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "hold as valid"),
+        (unheard_request, "rules.Rules._time", carrying(0), "amounted to 0"),
+        (unheard_request, "rules.Rules._time", carrying(2), "amounted to 2"),
+        (unheard_request, "rules.Rules._time", constant_timeouts, "expected at least"),
         (unheard_request, "pool.BACKOFF_MAX", 1000, "forward its oldest"),
     ],
 )
