@@ -1,11 +1,13 @@
-"""Which modules of the built-in protocols' rules about design choices are needed to find a defect?
+"""Which modules of the built-in protocols' rules about design choices notice which defects?
 
     python -m benchmarks.detection.invariants [SYSTEM ...] [--seconds 5] [--mutants 100] [--seed 2] [--only PATTERN]
 
-The defects are the planted bugs, the harmful patches in ``benchmarks/``, and the mutants that ``splitbrain mutate``
-chooses with this seed. Each gets short runs in which those rules only take note, until a requirement or a checker
-fails. A module is *needed* if it notices a defect that everything else misses, or finds after three times as many
-runs. The last line lists the modules that none of these defects needs, as candidates for deletion.
+The defects are the cases in ``benchmarks/rule_cases/``, the planted bugs, the other harmful patches in
+``benchmarks/``, and the mutants that ``splitbrain mutate`` chooses with this seed. Each gets short runs in which
+those rules only take note, until a requirement or a checker fails. A defect *needs* a module if everything else
+misses it, or finds it after three times as many runs.
+
+The exit code is 1 if a case is missed. The modules that noticed no defect are listed last: add a case for each.
 """
 
 from __future__ import annotations
@@ -37,6 +39,7 @@ from harness.hunting.execute_short_runs import batch
 from harness.hunting.preparation import prepare
 from harness.hunting.space import SearchSpace
 from harness.planning.spec import RunSpec
+from harness.planning.version_loader import PROTOCOL_PACKAGES
 from harness.sim import invariants
 from nodes.design_choices import DEPARTED, Policy
 
@@ -45,23 +48,38 @@ OTHERS = "others"
 LATER = 3
 HELPERS = ("design_choices", "violation", "observed")
 """modules that only report for others"""
+CASES = ROOT / "benchmarks/rule_cases"
 PATCHES = ("unseen_bugs/first", "unseen_bugs/second", "pull_requests/*")
 MEMORY_BYTES = 2 << 30
 
 
-def defects(space: SearchSpace, given: argparse.Namespace, scratch: Path) -> Iterator[tuple[str, RunSpec]]:
+def copy_protocols(scratch: Path) -> None:
+    for package in PROTOCOL_PACKAGES:
+        copytree(ROOT / package, scratch / package, dirs_exist_ok=True)
+
+
+def apply_patch(file: Path, scratch: Path) -> None:
+    """Put the protocols into ``scratch``, with this patch and no earlier one."""
+    copy_protocols(scratch)
+    included = [f"--include={package}/*" for package in PROTOCOL_PACKAGES]
+    subprocess.run(["git", "apply", "-C1", *included, str(file)], cwd=scratch, check=True)
+
+
+def defects(space: SearchSpace, mutants: int, seed: int, scratch: Path) -> Iterator[tuple[str, RunSpec]]:
     """Yield the name of each defect, and a run that has it until the next one is yielded."""
     base = space.base
+    changed = replace(base, version=str(scratch))
+    for file in sorted(CASES.glob(f"{base.system}-*.patch")):
+        apply_patch(file, scratch)
+        yield f"case {file.stem}", changed
     for bug in space.system.bugs:
         yield f"planted {bug}", replace(base, bug=bug)
-    changed = replace(base, version=str(scratch))
     for file in sorted(f for one in PATCHES for f in ROOT.glob(f"benchmarks/{one}/{base.system}-*.patch")):
         if read(file).kind in ("bug", "growth"):
-            copytree(ROOT / "nodes", scratch / "nodes", dirs_exist_ok=True)
-            subprocess.run(["git", "apply", "-C1", "--include=nodes/*", str(file)], cwd=scratch, check=True)
+            apply_patch(file, scratch)
             yield f"patch {file.stem}", changed
-    for mutant, *_ in survey.shuffled(base, [], given.seed)[: given.mutants]:
-        copytree(ROOT / "nodes", scratch / "nodes", dirs_exist_ok=True)
+    for mutant, *_ in survey.shuffled(base, [], seed)[:mutants] if mutants else ():
+        copy_protocols(scratch)
         (scratch / Path(mutant.trigger.file).relative_to(ROOT)).write_bytes(mutant.source())
         yield f"mutant {mutant.function}:{mutant.line}", changed
 
@@ -109,35 +127,49 @@ def needed(first: dict[str, int]) -> list[str]:
     ]
 
 
+def modules_with_choices(system: str) -> list[str]:
+    """Return none for the hybrid, whose parts have the rules of Raft and gossip."""
+    files = sorted(ROOT.glob(f"nodes/{system}/invariants/*.py"))
+    reporting = [file.stem for file in files if re.search(r"(departs|by_design|expect)\(", file.read_text())]
+    return [module for module in reporting if module not in HELPERS]
+
+
+def hunt_defects(system: str, given: argparse.Namespace) -> dict[str, dict[str, int]]:
+    """Hunt each chosen defect of a system, and print and return what has noticed it."""
+    space = prepare(RunSpec(system=system)).space
+    batch(space, range(10))  # so that no child has to import the checkers
+    mutants = given.mutants if modules_with_choices(system) else 0
+    noticed = {}
+    with tempfile.TemporaryDirectory() as scratch:
+        for name, spec in defects(space, mutants, given.seed, Path(scratch).resolve()):
+            if fnmatch(name, given.only):
+                noticed[name] = in_child(replace(space, base=spec), given.seconds)
+                print(f"{system:<7}{name:<56}{noticed[name] or 'missed'}", flush=True)
+    return noticed
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("systems", nargs="*", metavar="SYSTEM", default=["raft", "gossip", "bft"])
+    parser.add_argument("systems", nargs="*", metavar="SYSTEM", default=["raft", "gossip", "bft", "hybrid"])
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--mutants", type=int, default=100)
     parser.add_argument("--seed", type=int, default=2)
-    parser.add_argument("--only", default="*", metavar="PATTERN", help="such as 'planted *'")
+    parser.add_argument("--only", default="*", metavar="PATTERN", help="such as 'case *'")
     given = parser.parse_args()
-    idle = []
+    idle, missed = [], []
     for system in given.systems:
-        space = prepare(RunSpec(system=system)).space
-        batch(space, range(10))  # so that no child has to import the checkers
-        needs: Counter[str] = Counter()
-        with tempfile.TemporaryDirectory() as scratch:
-            for name, spec in defects(space, given, Path(scratch).resolve()):
-                if fnmatch(name, given.only):
-                    first = in_child(replace(space, base=spec), given.seconds)
-                    needs.update(needed(first))
-                    print(f"{system:<7}{name:<56}{first or 'missed'}", flush=True)
+        noticed = hunt_defects(system, given)
+        needs = Counter(module for first in noticed.values() for module in needed(first))
         print(f"{system}: defects that need each module: {dict(needs.most_common())}")
-        files = sorted(ROOT.glob(f"nodes/{system}/invariants/*.py"))
-        modules = [
-            file.stem for file in files if re.search(r"(departs|by_design|expect)\(", file.read_text())
-        ]
-        idle += [f"{system}/{module}" for module in modules if module not in (*needs, *HELPERS)]
-    if idle:
-        print(f"needed for no defect: {', '.join(idle)}")
+        active = {module for first in noticed.values() for module in first}
+        idle += [f"{system}/{module}" for module in modules_with_choices(system) if module not in active]
+        missed += [name for name, first in noticed.items() if name.startswith("case ") and not first]
+    if idle and given.only == "*":
+        print(f"noticed no defect, so add a case to {CASES.relative_to(ROOT)}: {', '.join(idle)}")
+    if missed:
+        sys.exit(f"missed: {', '.join(missed)}")
 
 
 if __name__ == "__main__":
