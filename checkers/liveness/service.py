@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Iterable
 from enum import Enum, auto
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import msgspec
 
+from checkers.errors import ErrorKind, classify
 from checkers.history import Op
 from checkers.liveness.sporadic import Tally
 from checkers.lost_disks import EXCUSES
@@ -26,9 +26,6 @@ CONFLICTS = ANSWERS | {30}
 """error codes that count as service: those of a missing key, a failed precondition or a transaction's conflict"""
 REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
 """how the error of a timeout begins if the first or the last node that was asked rejected the request"""
-TIMEOUT = re.compile(r"timed?[ _-]?out|in time|Timeout\w*:|TimeoutError|DEADLINE_EXCEEDED")
-RAISED = re.compile(r"\w*[A-Z][a-z]\w+:|cannot (open|connect)")
-"""how the text of an error begins if the client raised it, as in ``ReadTimeout: ...``, and no node sent it"""
 
 
 class Ending(Enum):
@@ -78,10 +75,8 @@ def ending_of(op: Op) -> Ending:
             return Ending.PASSED_ON
         case str(text) if text.startswith(REJECTED_LAST):
             return Ending.REJECTED_LATE
-        case str(text) if TIMEOUT.search(text):
-            return Ending.TIMED_OUT
-        case [int(), str(text)] if RAISED.match(text) and TIMEOUT.search(text):
-            return Ending.TIMED_OUT
+    if ErrorKind.CLIENT_TIMEOUT in classify(op.error):
+        return Ending.TIMED_OUT
     return Ending.UNCODED if op.type == "fail" and error_code(op.error) is None else Ending.BROKEN
 
 

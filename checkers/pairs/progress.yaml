@@ -16,7 +16,7 @@
     - [0, invoke, write, x, 1, {time_ms: 3100}]
     - [0, ok, write, x, 1, {time_ms: 3200}]
   change: {3: [0, info, write, x, 1, {time_ms: 3200}]}
-- anomaly: dead-node          # n1 is asked three times, later than 2 s after the heal, and never answers
+- anomaly: dead-node          # n1 is asked three times, later than 2 s after the heal, and always fails
   options: {allowance_s: 2}
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n1]}]
@@ -24,12 +24,12 @@
     - [0, invoke, read, x, null, {time_ms: 3100, node: n0}]
     - [0, ok, read, x, 1, {node: n0}]
     - [1, invoke, read, x, null, {node: n1}]
-    - [1, fail, read, x, null, {node: n1, error: no answer}]
+    - [1, fail, read, x, null, {node: n1, error: connection reset}]
     - [1, invoke, read, x, null, {node: n1}]
-    - [1, fail, read, x, null, {node: n1, error: no answer}]
+    - [1, fail, read, x, null, {node: n1, error: connection reset}]
     - [1, invoke, read, x, null, {node: n1}]
     - [1, ok, read, x, 1, {node: n1}]
-  change: {9: [1, fail, read, x, null, {node: n1, error: no answer}]}
+  change: {9: [1, fail, read, x, null, {node: n1, error: connection reset}]}
 - anomaly: dead-key
   options: {allowance_s: 2}
   ops:

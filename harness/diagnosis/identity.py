@@ -6,13 +6,13 @@ another, as an outage does from a crash, or a divergence from a lost write.
 
 from __future__ import annotations
 
-import re
 import zlib
 from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from checkers.declarations import Evidence, Severity
+from checkers.errors import ErrorKind, classify, is_timeout
 from checkers.result import Anomaly, Result
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
@@ -21,21 +21,6 @@ from splitbrain_io.log_lines import CONTEXT, WORD
 
 TEXT_MAX, SHOWN_MAX = 400, 160
 """how many characters of an error are stored, and shown"""
-TIMEOUT = re.compile(r"timeout|timed out|deadline|no (response|reply|answer)", re.IGNORECASE)
-"""Such errors count as one, because it is chance which of the timeouts on a request's way expires first."""
-WAITING = re.compile(
-    r"connect|refused|reset|closed|broken pipe|socket|unreach|available|\b50[234]\b|no responders|leader|primary|"
-    r"master|quorum|\belect|starting|start-?up|initiali|loading|in recovery|recovering|shutting|\bready|not yet|"
-    r"not running|is down|busy|\block|too many|overload|again|retry|later|\bwait",
-    re.IGNORECASE,
-)
-"""The errors of a node that is still starting or is overloaded. A needless match only costs a rerun."""
-BROKEN = re.compile(
-    r"corrupt|malformed|damaged|unreadable|checksum|\bcrc|short read|not a (valid )?database|internal ?error|"
-    r"\b(bad|invalid|truncated) (block|page|magic|header|footer|record|file|log|wal)\b",
-    re.IGNORECASE,
-)
-"""The errors of damaged data or of a defect. A missing match only costs a rerun."""
 TOTAL_OUTAGE = "no-progress-after-heal"
 """All requests fail in this anomaly, so it is chance which type it names."""
 
@@ -73,7 +58,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def has_cause(self) -> bool:
         """Whether it has a crash or an error that says more than that time ran out."""
-        return bool(self.crash or (self.error and not TIMEOUT.search(self.error)))
+        return bool(self.crash or (self.error and not is_timeout(self.error)))
 
     def is_lasting_error(self, *, is_embedded: bool) -> bool:
         """Return whether all requests failed to the end, with an error that more time would not cure.
@@ -82,15 +67,16 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         library starts inside the call that opens it, which a lack of CPU only delays.
         """
         is_total = any(sign.endswith(f":{TOTAL_OUTAGE}") for sign in self.signs)
-        may_pass = TIMEOUT.search(self.error) or WAITING.search(self.error)
-        is_broken = bool(BROKEN.search(self.error)) or (is_embedded and CANNOT_OPEN in self.error)
+        kind = classify(self.error)
+        may_pass = kind & (ErrorKind.TIMEOUT | ErrorKind.UNAVAILABLE)
+        is_broken = ErrorKind.DAMAGE in kind or (is_embedded and CANNOT_OPEN in self.error)
         return is_total and is_broken and not may_pass
 
     def matches(self, other: Identity) -> bool:
         """Return whether both are the same failure. With the same crash or error, the anomalies may differ."""
         if self.contradicts(other):
             return False
-        share_error = self.error and other.error and not TIMEOUT.search(self.error)
+        share_error = self.error and other.error and not is_timeout(self.error)
         return bool(self.sign == other.sign or share_error or (self.crash and other.crash))
 
     def contradicts(self, other: Identity) -> bool:
@@ -99,8 +85,8 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
             return _words(self.crash) != _words(other.crash)
         if self.requests and other.requests and set(self.requests).isdisjoint(other.requests):
             return True
-        if TIMEOUT.search(self.error) and TIMEOUT.search(other.error):
-            return False
+        if is_timeout(self.error) and is_timeout(other.error):
+            return False  # it is chance which of the timeouts on a request's way expires first
         return bool(self.error and other.error) and _words(self.error) != _words(other.error)
 
     def __str__(self) -> str:

@@ -6,7 +6,6 @@ count as its anomalies. A run with other trouble is repeated at a slower pace.
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -17,6 +16,7 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from checkers.errors import ErrorKind, classify
 from checkers.faults import faults
 from checkers.history import read
 from harness.campaigns.campaign import Planned
@@ -40,7 +40,7 @@ LINKS, DATA, BEHAVIOR = "links", "data", "behavior"
 """the kinds of symptoms: a node rejects a peer, a node stops by itself, or a checker finds an anomaly"""
 REJECTIONS = frozenset({"handshake_refused", "peer_refused", "link_refused", "frame_forged"})
 """the events in a node's log that say that it did not understand a peer"""
-TRANSIENT = re.compile(r"timed out|closed the connection|\[Errno|did not respond")
+TRANSIENT = ErrorKind.TIMEOUT | ErrorKind.IO
 """the reasons that a killed peer or a slow machine explains"""
 ATTEMPTS = 3
 STAGE_MS, START_MS = 1200, 400
@@ -168,7 +168,7 @@ def _attempt(job: Job, result: Entry | Failure) -> Outcome:
     directory = Path(job.folder)
     symptoms: dict[str, str] = {}
     for kind, complaint in chain(_rejections(directory), _exits(directory)):
-        if not TRANSIENT.search(complaint):
+        if not classify(complaint) & TRANSIENT:
             symptoms.setdefault(kind, one_line(complaint))
     if symptoms:
         return Outcome(job.spec, directory, list(symptoms), why="; ".join(symptoms.values()))
