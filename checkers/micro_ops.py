@@ -59,14 +59,11 @@ def matches(completed: MicroOp, invoked: MicroOp) -> bool:
 
 def is_transaction(value: Any) -> bool:
     """Return whether a value is a list of reads, writes and appends."""
-    return (
-        isinstance(value, list | tuple)
-        and bool(value)
-        and all(
-            isinstance(m, list | tuple) and len(m) == 3 and isinstance(m[0], str) and m[0] in KINDS
-            for m in value
-        )
-    )
+    return isinstance(value, list | tuple) and bool(value) and all(map(_is_micro_op, value))
+
+
+def _is_micro_op(step: Any) -> bool:
+    return isinstance(step, list | tuple) and len(step) == 3 and isinstance(step[0], str) and step[0] in KINDS
 
 
 def _transaction(op: Op) -> list[MicroOp]:
@@ -74,10 +71,9 @@ def _transaction(op: Op) -> list[MicroOp]:
         return []
     found: list[MicroOp] = []
     for micro in op.value if isinstance(op.value, list | tuple) else (op.value,):
-        kind = KINDS.get(micro[0]) if isinstance(micro, list | tuple) and len(micro) == 3 else None
-        if kind is None:
+        if not _is_micro_op(micro):
             raise MalformedHistoryError(
                 f"op {op.index}: expected a transaction as a list of [r | w | append, key, value], got {op.value!r}"
             )
-        found.append((kind, micro[1], micro[2]))
+        found.append((KINDS[micro[0]], micro[1], micro[2]))
     return found

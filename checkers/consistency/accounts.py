@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from checkers.consistency.subsets import Subsets, Transfer
 from checkers.formatting import listing, moment, plural, who
-from checkers.history import Op
+from checkers.history import MalformedHistoryError, Op
 from checkers.options import ASSUMED_CONVERGENCE
 from checkers.running import Findings
 
@@ -43,7 +43,7 @@ class ExpectedBalances:
         self._acknowledged: dict[str, Any] = {}
         """account -> the sum of all acknowledged transfers to it, less those from it"""
         self._unsure: list[Transfer] = []
-        self._open: dict[int | str, Mapping[str, Any]] = {}
+        self._open: dict[int | str, Transfer] = {}
         """process -> its transfer that is not completed yet"""
         self._last = 0
         """the position of the last op of a transfer"""
@@ -56,14 +56,13 @@ class ExpectedBalances:
 
     def begin(self, op: Op, position: int) -> None:
         """Record the invocation of a transfer."""
-        self._open[op.process] = op.value
+        self._open[op.process] = _transfer(op)
         self._forget_reads(position)
 
     def end(self, op: Op, position: int) -> None:
         """Record the completion of a transfer and update the expected balances."""
-        transfer = self._open.pop(op.process)
+        giver, taker, amount = self._open.pop(op.process)
         self._forget_reads(position)
-        giver, taker, amount = str(transfer["from"]), str(transfer["to"]), transfer["amount"]
         if op.type == "ok":
             self._acknowledged[giver] = self._acknowledged.get(giver, 0) - amount
             self._acknowledged[taker] = self._acknowledged.get(taker, 0) + amount
@@ -190,3 +189,12 @@ def _key(balances: Mapping[str, Any]) -> Hashable:
 
 def _shown(balances: Mapping[str, Any], accounts: list[str]) -> str:
     return "{" + listing([f"{account}: {balances[account]}" for account in accounts], 12) + "}"
+
+
+def _transfer(op: Op) -> Transfer:
+    match op.value:
+        case {"from": giver, "to": taker, "amount": int() | float() as amount}:
+            return str(giver), str(taker), amount
+    raise MalformedHistoryError(
+        f"op {op.index}: expected a transfer as a map of `from`, `to` and a numeric `amount`, got {op.value!r}"
+    )

@@ -155,11 +155,11 @@ def _of(key: Hashable) -> str:
 
 def _values(invoke: Op, op: Op) -> dict[Hashable, Any]:
     """Return the number that an operation read for each key. Raises MalformedHistoryError for a non-number."""
-    seen = op.value if isinstance(op.value, dict) else {invoke.key: op.value}
-    for value in seen.values():
+    seen = list(op.value.items()) if isinstance(op.value, dict) else [(invoke.key, op.value)]
+    for _, value in seen:
         if value is not None and (not isinstance(value, int | float) or isinstance(value, bool)):
             raise MalformedHistoryError(f"op {op.index}: expected a number, got {value!r}")
-    return {identity(key): value for key, value in seen.items() if value is not None}
+    return {identity(key): value for key, value in seen if value is not None}
 
 
 def contrary(seen: Sequence[Mapping[Any, Any]]) -> list[tuple[int, Any]]:

@@ -39,7 +39,7 @@ import msgspec
 from checkers import options as shared
 from checkers.declarations import TEXT, TEXTS, Anomalies, AnomalyType, Evidence, Option
 from checkers.formatting import canonical, identity, seconds
-from checkers.history import Op
+from checkers.history import MalformedHistoryError, Op
 from checkers.kernels.ordering import AGAINST, Order
 from checkers.micro_ops import FUNCTIONS, R, micro_ops, outcome
 from checkers.result import Result
@@ -400,6 +400,10 @@ class Sessions(Running):
 
     def _replaced(self, invoke: Op, op: Op) -> None:
         key = self._key(invoke.key)
+        if not isinstance(invoke.value, list | tuple) or len(invoke.value) != 2:
+            raise MalformedHistoryError(
+                f"op {invoke.index}: expected a cas of [from, to], got {invoke.value!r}"
+            )
         old, new = invoke.value
         version = self._version_read(key, old)
         if version != NONE and not key.left_out:

@@ -13,7 +13,7 @@ import msgspec
 
 from checkers.formatting import identity
 from checkers.history import MalformedHistoryError, Op
-from checkers.stepwise import MS, number
+from checkers.stepwise import MS
 
 PLANNING = frozenset({"add", "create", "edit", "cancel", "postpone", "purge"})
 NEVER = 1 << 62
@@ -90,9 +90,9 @@ class Plan:
     def began(self, op: Op) -> None:
         for name, spec in new_tasks(op):
             self[identity(name)].added_after.append(_names(op, spec, "after"))
-            self._note_limits(name, {"backoff_ms": 0, **spec})
+            self._note_limits(op, name, {"backoff_ms": 0, **spec})
         if op.f == "edit":
-            self._note_limits(op.key, _fields(op))
+            self._note_limits(op, op.key, _fields(op))
         self._open_purges += op.f == "purge"
         for switch, on in self._switches(op):
             switch.began(on=on)
@@ -125,12 +125,12 @@ class Plan:
             if _fields(op).get("retry"):
                 yield task.cancelled, False
 
-    def _note_limits(self, name: Any, fields: dict[str, Any]) -> None:
+    def _note_limits(self, op: Op, name: Any, fields: dict[str, Any]) -> None:
         task = self[identity(name)]
         task.may_fail |= any(fields.get(limit) for limit in ("timeout_ms", "max_tries", "max_deaths"))
-        task.timeout = min(task.timeout, int(number(fields, "timeout_ms", 0) * MS) or NEVER)
+        task.timeout = min(task.timeout, duration(op, fields, "timeout_ms") or NEVER)
         if "backoff_ms" in fields:
-            task.backoffs.add(int(number(fields, "backoff_ms", 0) * MS))
+            task.backoffs.add(duration(op, fields, "backoff_ms"))
 
     # --- for certain ------------------------------------------------------------------------------------------
 
@@ -227,3 +227,11 @@ def _added(op: Op) -> frozenset[Hashable]:
 
 def _fields(op: Op) -> dict[str, Any]:
     return op.value if isinstance(op.value, dict) else {}
+
+
+def duration(op: Op, fields: dict[str, Any], name: str) -> int:
+    """Return a field that holds milliseconds, in ns; 0 if it is absent."""
+    ms = fields.get(name, 0)
+    if type(ms) not in (int, float) or not ms >= 0:
+        raise MalformedHistoryError(f"op {op.index}: {name} must be a number of at least 0, got {ms!r}")
+    return int(ms * MS)

@@ -41,7 +41,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.coordination.locks import TWO_HOLDERS
-from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
+from checkers.coordination.task_plan import NEVER, PLANNING, Plan, duration, listed, new_tasks
 from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
@@ -303,7 +303,7 @@ class Tasks(Running):
     def _claim(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         served = self._served_at.pop(invoke.process)
         holder = self._holders[identity(_field(invoke, "holder"))]
-        lease = int(number(invoke.value, "lease_ms", 0) * MS)
+        lease = duration(invoke, invoke.value, "lease_ms")
         self._lease = max(self._lease, lease)
         if op.type == "info":
             self._last_unanswered_claim = self._fault_free.at(op.time)
@@ -511,7 +511,7 @@ class Tasks(Running):
             self._finished += 1
             self._open_tasks.pop(identity(invoke.key), None)
         if invoke.f == "renew" and claim is not None:
-            claim.begin, claim.lease = invoke.time, int(number(invoke.value, "lease_ms", 0) * MS)
+            claim.begin, claim.lease = invoke.time, duration(invoke, invoke.value, "lease_ms")
         elif claim is not None:
             claim.over = claim.over or op
             claim.failure = invoke if invoke.f == "fail" else None
@@ -544,6 +544,8 @@ class Tasks(Running):
                     task, begin, f"{who(op)} saw the task in state {state} at {seconds(op.time)}", invoke, op
                 )
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
+            if isinstance(token, list | dict):
+                raise MalformedHistoryError(f"op {op.index}: a token must be an integer, got {token!r}")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
                     f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held the task with token "
