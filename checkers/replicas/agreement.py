@@ -10,6 +10,8 @@ Nodes can report their log in three ways (nodes/README.md):
 - Raft-style ``append``, ``truncate``, ``commit`` and ``apply`` events. Here a request may appear twice, because
   clients retry.
 
+A ``snapshot`` event moves a node to its ``last_index``, so the node need not report the entries before.
+
 Nodes in the option ``byzantine`` are ignored. Their proposals are unknown, so if there are such nodes, ``unproposed``
 is reported only for a value whose event names a correct node as its proposer.
 """
@@ -131,6 +133,7 @@ class Agreement(Stepwise):
             "propose": self._propose,
             "commit": self._commit,
             "apply": self._commit,
+            "snapshot": self._install,
         }
 
     # --- input: history and trace events ------------------------------------------------------------------
@@ -169,6 +172,14 @@ class Agreement(Stepwise):
         self._unproposed.pop(key, None)
         self._proposed[key] = None
 
+    def _install(self, node: str, event: TraceEvent) -> None:
+        """Let a node continue after the last entry of a snapshot."""
+        self._logs[node].take(event)
+        if "last_index" in event.data:
+            last_index = integer(event, "last_index")
+            self._life[node] = max(self._life.get(node, 0), last_index)
+            self._delivered[node] = max(self._delivered.get(node, 0), last_index)
+
     def _decide(self, node: str, event: TraceEvent) -> None:
         index = integer(event, "index" if "index" in event.data else "height")
         last = self._life.get(node)
@@ -178,7 +189,8 @@ class Agreement(Stepwise):
                 [],
                 [event.index],
                 f"{node} decided index {index} at {seconds(event.time)} without deciding index {last + 1} "
-                f"first; it had decided only up to index {last}",
+                f"first; it had decided only up to index {last}. If it installed a snapshot, emit a `snapshot` event "
+                "with its `last_index`",
                 node=node,
                 index=last + 1,
             )

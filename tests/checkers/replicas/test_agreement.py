@@ -237,3 +237,34 @@ def test_after_a_disagreement_a_duplicate_is_not_blamed_on_the_trace() -> None:
     duplicate = next(anomaly for anomaly in result.anomalies if anomaly.type == "duplicate")
     assert duplicate.data["kind"] == "decided-twice"
     assert "trace" not in duplicate.explanation
+
+
+def decides(node: str, *indexes: int, kind: str = "decide") -> list[Event]:
+    return [(node, kind, {"index": index, "value": f"v{index}"}) for index in indexes]
+
+
+@pytest.mark.parametrize(
+    ("installer", "last_index", "found"),
+    [("n1", 4, []), ("n1", 5, []), ("n1", 3, ["gap"]), ("n2", 4, ["gap"])],
+)
+def test_a_snapshot_stands_for_the_entries_that_it_covers(installer, last_index, found) -> None:
+    snapshot: Event = (installer, "snapshot", {"last_index": last_index})
+    events = [*decides("n0", 1, 2, 3, 4, 5), *decides("n1", 1), snapshot, *decides("n1", 5)]
+    assert types(judge(Agreement(), *events)) == found
+
+
+def test_an_old_snapshot_does_not_move_a_node_back() -> None:
+    snapshot: Event = ("n1", "snapshot", {"last_index": 1})
+    assert (
+        judge(
+            Agreement(), *decides("n0", 1, 2, 3, 4), *decides("n1", 1, 2, 3), snapshot, *decides("n1", 4)
+        ).verdict
+        == "valid"
+    )
+
+
+@pytest.mark.parametrize(("last_index", "found"), [(3, []), (2, ["order"])])
+def test_deliveries_continue_after_a_snapshot(last_index, found) -> None:
+    snapshot: Event = ("n1", "snapshot", {"last_index": last_index})
+    events = [*decides("n0", 1, 2, 3, 4, kind="deliver"), snapshot, *decides("n1", 4, kind="deliver")]
+    assert types(judge(Agreement(), *events)) == found
