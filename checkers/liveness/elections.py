@@ -170,7 +170,10 @@ class Elections(FaultAware):
         first, last = faults.calm + self._settle, self._end + 1
         if first >= last:
             return None
-        quorums = (self._health.ready(q, first, last) for q in self._health.quorums(faults, first, self._end))
+        quorums = (
+            self._health.recovered(q, faults, first, last)
+            for q in self._health.quorums(faults, first, self._end)
+        )
         return next((((first, last), quorum.members) for quorum in quorums if quorum), None)
 
     def _instability(self, calm: list[tuple[int, int]], terms: list[_Term]) -> list[Anomaly]:

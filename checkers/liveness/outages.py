@@ -80,6 +80,8 @@ class Rule:
         self._excused: dict[int, str] = {}
         """index of a request -> why it was excused"""
         self._passed_on: set[int] = set()
+        self._unproved: set[int] = set()
+        """overdue requests of the streaks in which some node was asked too rarely"""
         self._gaps: list[tuple[int, int, str]] = []
         """(from, until, why) of the times in which the whole cluster was excused from a kind of request"""
 
@@ -117,7 +119,7 @@ class Rule:
             quorum = None if failure.excuse else self._ready(owing, failure, first)
             if quorum is None and owing and not failure.excuse:
                 first -= CONTESTED * self._allowance
-                quorum = self._flapping(streak, failure, first) if first >= counted else None
+                quorum = self._relapsed(streak, failure, first) if first >= counted else None
             context = Context(is_owed=bool(owing), is_ready=quorum is not None)
             if excuse := failure.excuse or excuse_for(context):
                 if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
@@ -127,7 +129,7 @@ class Rule:
             elif quorum is not None:
                 found = found or Outage(streak, quorum, first, [])
                 found.overdue.append(failure)
-                if total or self._proves(streak, found.overdue, quorum):
+                if total or self._is_complete(found, quorum, idle=idle):
                     return found
             previous = failure
         return None
@@ -139,14 +141,20 @@ class Rule:
         if failure.ending is Ending.PASSED_ON and self._owing(streak, unrejected, first):
             self._passed_on.add(failure.op)
 
-    def tolerated(self) -> Tolerated:
-        """Return the requests that were not held against a quorum, because a dead node may have received them."""
-        what = (
+    def tolerated(self) -> list[Tolerated]:
+        """Return the requests that were not held against a quorum, because its leader may not have received them."""
+        passed_on = (
             "after the grace period, a request was rejected by a spare or removed node and then timed out, "
             "possibly at another node that was down or cut off"
         )
         example = f"the first is op {min(self._passed_on)}" if self._passed_on else ""
-        return Tolerated("rejected-by-spare", len(self._passed_on), what, example=example)
+        unproved = (
+            "a request failed after the grace period, but some nodes were asked too rarely to prove an outage"
+        )
+        return [
+            Tolerated("rejected-by-spare", len(self._passed_on), passed_on, example=example),
+            Tolerated("rarely-asked", len(self._unproved), unproved, example="raise `rate` to decide"),
+        ]
 
     def is_failing(self, streak: Streak, since: int) -> bool:
         """Return whether the failures from ``since`` on would prove an outage if there were no allowance."""
@@ -186,11 +194,11 @@ class Rule:
         return failure.ending is Ending.REJECTED
 
     def _ready(self, quorums: list[Quorum], failure: Failure, first: int) -> Quorum | None:
-        """Return one of the quorums that could serve a request without its nodes that were not ready."""
+        """Return one of the quorums that could serve a request without its nodes that were recovering."""
         health = self._health
         for quorum in quorums:
             behind = health.positions.catching_up(quorum.nodes, first, failure.ended)
-            ready = health.ready(quorum, first, failure.ended, behind)
+            ready = health.recovered(quorum, self._faults, first, failure.ended, behind)
             if (
                 ready
                 and (self._asks_all or failure.node in ready.nodes)
@@ -199,22 +207,20 @@ class Rule:
                 return ready
         return None
 
-    def _flapping(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
-        """Return a quorum that said it was ready for a request, and whose readiness had flapped since ``first``.
+    def _relapsed(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
+        """Return a quorum that has been healthy since ``first``, for so long that readiness no longer excuses it.
 
-        A node that catches up is excused, and one that stays unready is left to ``never-ready``.
+        It is still excused while a node catches up, or if its only unready nodes have never been ready since they
+        started. Those may need a node that is down, and are left to ``never-ready``.
         """
-        health, last = self._health, failure.ended
+        positions, last = self._health.positions, failure.ended
+        starts = range(first, failure.sent, self._allowance // 2)
         for quorum in self._owing(streak, failure, first):
-            ready = health.ready(quorum, failure.sent, failure.sent + 1)
-            if not (ready and (self._asks_all or failure.node in ready.nodes)):
+            if not any(self._health.has_relapsed(node, first, last) for node in quorum.nodes):
                 continue
-            spells = max(len(health.unready.within(node, first, last)) for node in quorum.nodes)
-            starts = range(first, failure.sent, self._allowance // 2)
-            if spells > 1 and not any(
-                health.positions.catching_up(quorum.nodes, at, at + self._allowance) for at in starts
-            ):
-                return ready
+            steady = [node for node in quorum.nodes if not positions.starts_over(node, first, last)]
+            if not any(positions.catching_up(steady, at, at + self._allowance) for at in starts):
+                return quorum
         return None
 
     def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:
@@ -231,21 +237,46 @@ class Rule:
             and 2 * len(quorum.members & health.founders) <= len(health.founders)
         )
 
+    def _is_complete(self, outage: Outage, quorum: Quorum, *, idle: bool) -> bool:
+        """Return whether an outage is proved, with ``quorum`` healthy at its latest overdue request.
+
+        Backups may reject every request, so the proof rests on the leader. One failure there shows only a moment,
+        such as a change of views. So if a node may have led, each one must have failed for half an allowance.
+        """
+        streak, overdue = outage.streak, outage.overdue
+        if not self._proves(streak, overdue, quorum):
+            return False
+        if idle or not self._health.may_have_leader(quorum, outage.healthy, overdue[-1].ended):
+            return True
+        half = self._allowance // 2
+        began: dict[str, int] = {}
+        for failure in streak.failures:
+            if failure.ended >= outage.healthy + half:  # before that, the leader may not have been elected
+                began[failure.node] = min(failure.sent, began.get(failure.node, failure.sent))
+        lasting = {failure.node for failure in overdue if failure.ended - began[failure.node] >= half}
+        if self._witnesses(streak, overdue, quorum) <= lasting:
+            return True
+        self._unproved.update(failure.op for failure in overdue)
+        return False
+
     def _proves(self, streak: Streak, overdue: list[Failure], quorum: Quorum) -> bool:
-        """Return whether enough requests are overdue. Only requests to all nodes prove that none of them serves."""
+        """Return whether enough requests are overdue, at enough nodes."""
         if len(overdue) < OVERDUE_MIN or overdue[-1].sent < streak.failures[0].ended:
             return False  # concurrent requests may have failed for one brief reason
+        return self._witnesses(streak, overdue, quorum) <= {failure.node for failure in overdue}
+
+    def _witnesses(self, streak: Streak, overdue: list[Failure], quorum: Quorum) -> frozenset[str]:
+        """Return the nodes that must each have failed. Only requests to all nodes prove that none of them serves."""
         if streak.node is not None or streak.key is not None or self._asks_all:
-            return True
+            return frozenset()
         if not overdue[0].node:  # an application's drivers choose the services themselves
-            return True
-        if (
-            streak.is_narrow and self.options.get("leader") == ""
-        ):  # no node may leave the operation to a leader
-            return True
+            return frozenset()
+        if streak.is_narrow and self.options.get("leader") == "":
+            return frozenset()  # no node may leave the operation to a leader
         # A client that fails over may run out of time before it gets to the one node that reaches the leader.
-        servers = quorum.voters - self._internal or quorum.nodes - self._internal
-        return (self._fails_over and quorum.whole) or servers <= {failure.node for failure in overdue}
+        if self._fails_over and quorum.whole:
+            return frozenset()
+        return quorum.voters - self._internal or quorum.nodes - self._internal
 
     def explanation(self, outage: Outage, subject: str) -> str:
         """Describe an outage, and name the declarations that would change it."""

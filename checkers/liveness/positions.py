@@ -16,6 +16,8 @@ SCALES = {
     "status": (("updates",), "had received updates up to"),
 }
 """kind of event -> the fields that may hold a node's position, and how a message describes it"""
+SNAPSHOT_SCALES = ("commit", "apply", "decide")
+"""the scales that count log entries, on which a ``snapshot`` event advances its node"""
 RESTARTS_MAX = 2
 """a count of progress that starts over more often than this in one interval shows none"""
 
@@ -76,7 +78,18 @@ class Positions:
         scale = self.scales.get(event.kind)
         if scale is None:
             scale = self.scales[event.kind] = {node: [start] for node, start in self._starts.items()}
-        samples = scale.setdefault(event.node, [])
+        self._add(scale.setdefault(event.node, []), event, at)
+
+    def install(self, event: TraceEvent) -> None:
+        """Record a ``snapshot`` event. A snapshot of entries that the node already has does not move it."""
+        last_index = event.data.get("last_index")
+        if type(last_index) is not int:
+            return
+        for kind in SNAPSHOT_SCALES:
+            if kind in self.scales and last_index > self.at(kind, event.node, event.time)[1]:
+                self._add(self.scales[kind].setdefault(event.node, []), event, last_index)
+
+    def _add(self, samples: list[Sample], event: TraceEvent, at: int) -> None:
         if samples and samples[-1][1] == at:
             return
         if len(samples) > 1 and event.time - samples[-2][0] < self._grain:
@@ -118,10 +131,17 @@ class Positions:
 
     def progresses(self, node: str, first: int, last: int) -> bool:
         """Return whether the node's count of ``progress`` advanced between the two times."""
+        return bool(self._counted(node, first, last)) and not self.starts_over(node, first, last)
+
+    def starts_over(self, node: str, first: int, last: int) -> bool:
+        """Return whether the node's count of ``progress`` fell too often between the two times."""
+        counts = self._counted(node, first, last)
+        return sum(later <= earlier for earlier, later in pairwise(counts)) > RESTARTS_MAX
+
+    def _counted(self, node: str, first: int, last: int) -> list[int]:
         counts = self._counts.get(node, [])
         inside = counts[bisect_left(counts, (first, 0)) : bisect_right(counts, (last, NEVER))]
-        restarts = sum(later <= earlier for (_, earlier), (_, later) in pairwise(inside))
-        return bool(inside) and restarts <= RESTARTS_MAX
+        return [count for _, count in inside]
 
     def catching_up(self, nodes: Collection[str], first: int, last: int) -> set[str]:
         """Return the nodes that still fetched, in the interval's second half, what others had at its start."""

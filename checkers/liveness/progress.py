@@ -225,7 +225,7 @@ class Progress(Running):
             return self._valid(faults, coverage)
         health = self._health(faults)
         rule = Rule(self.options, self._allowance, health, faults)
-        found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health)
+        found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health, faults)
         if found:
             result = Result("invalid", self.name, found, found[0].explanation, coverage)
         elif self._is_quorum_lost(streaks, rule, faults):
@@ -235,7 +235,7 @@ class Progress(Running):
             result = Result("unknown", self.name, why=why, coverage=coverage)
         else:
             result = tolerating(
-                self._valid(faults, coverage), *self._unserved(streaks, faults), rule.tolerated()
+                self._valid(faults, coverage), *self._unserved(streaks, faults), *rule.tolerated()
             )
         result = partly_checked(result, health.skipped)
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
@@ -366,14 +366,26 @@ class Progress(Running):
             if self._operations == self._at_heal[0]:
                 return f"no operations were invoked {since}"
             return f"no operation succeeded {since}; {advice}"
-        for streak in filter(self._is_final, streaks):
-            if not streak.is_narrow and rule.is_failing(streak, max(faults.calm, self._final or 0)):
+        for streak in streaks:
+            if self._is_undecided(streak, rule, faults):
                 where = f" at {streak.node}" if streak.node else ""
                 where += "" if streak.key is None else f" on key {canonical(streak.failures[0].key).decode()}"
                 if streak.failures[-1].excuse is Excuse.IMPATIENT:
                     advice = "their clients hardly waited. Increase `op_timeout`, or the client's own timeout"
                 return f"the last {streak.kind}{where} failed; {advice}"
         return ""
+
+    def _is_undecided(self, streak: Streak, rule: Rule, faults: Timeline) -> bool:
+        """Return whether a kind of request was failing when it was last tried, and the run cannot tell why."""
+        if streak.is_narrow or not streak.is_open:
+            return False
+        if self._is_final(streak):
+            return rule.is_failing(streak, max(faults.calm, self._final or 0))
+        # The final requests only read, so they do not show whether writes that timed out early had stalled for good.
+        is_whole = streak.node is None and streak.key is None
+        is_impatient = streak.failures[-1].excuse is Excuse.IMPATIENT
+        overdue_from = max(faults.calm, streak.failures[0].sent) + self._allowance
+        return is_whole and is_impatient and rule.is_failing(streak, overdue_from)
 
     # --- throughput and recovery times ------------------------------------------------------------------------
 
@@ -384,11 +396,12 @@ class Progress(Running):
         is_long = after.until - after.since >= self._allowance
         return after.unmet_demand(self._before, self._clients) if is_long else 0
 
-    def _slowness(self, demand: int, rule: Rule, health: Health) -> list[Anomaly]:
+    def _slowness(self, demand: int, rule: Rule, health: Health, faults: Timeline) -> list[Anomaly]:
         after, heal = self._pace, self._heal
         if not demand or after is None or heal is None:
             return []
-        if not any(health.ready(q, after.since, after.until) for q in rule.quorums(after.since, after.until)):
+        quorums = rule.quorums(after.since, after.until)
+        if not any(health.recovered(quorum, faults, after.since, after.until) for quorum in quorums):
             return []
         text = (
             f"{_describe_heal(heal)}; only {plural(after.served, 'operation')} succeeded "

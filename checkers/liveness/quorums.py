@@ -2,13 +2,14 @@
 
 A quorum is a set of nodes that were up, connected and free of faults throughout, and that lacks at most ``may_fail``
 nodes of each group that is needed. A system without groups is one group, which consists of its current voters.
-Readiness is applied separately (``Health.ready``), so that checkers can tell what it excused.
+Readiness is applied separately (``Health.recovered``), so that checkers can tell what it excused.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from typing import Any, NamedTuple
 
 from checkers.faults import Fault
@@ -32,6 +33,8 @@ CANDIDATES_MAX = 64
 
 STOPPING = frozenset({"kill", "power-loss", "pause", "upgrade"})
 """families of faults whose targets do nothing at all, and so cannot disrupt others"""
+CUTTING = frozenset({"partition", "link", "pause"})
+"""families of faults that only keep a node from others, and leave it nothing to repair by itself"""
 ENDS = frozenset({"killed", "power_lost", "panic"})
 LIVES = frozenset({*ENDS, *earlier.READINESS, "started", "ready", "members"})
 STATES = LIVES | {"role", "member"}
@@ -114,6 +117,8 @@ class Health:
         self.unready = Spans()
         self._parts: dict[str, set[str]] = {}
         """node -> its parts that are not ready"""
+        self._confirmed: dict[str, list[int]] = {}
+        """node -> the times at which it said that it was ready"""
         self._needs: dict[str, list[tuple[int, int | None]]] = {}
         """node -> (time, position that a peer must have reached to make it ready)"""
         self._term = 0
@@ -142,21 +147,27 @@ class Health:
                 spans.set(node, time, on=data.get("state") != "left")
         elif kind == "members":
             self.voters.observe(event)
+        elif kind == "snapshot":
+            self.positions.install(event)
         elif kind == "started" or kind in ENDS:
-            # A program is probed as soon as it runs, so it may say that it is not ready before it has started.
-            if kind in ENDS or self.lives.within(node, time, NEVER):
-                self.unready.set(node, time, on=False)
-                self._parts.pop(node, None)
-            for spans in (self.lives, self._tenures):
-                spans.set(node, time, on=False)
-            self._duties.set(node, time, on=kind in ("started", "panic"))
-            if kind == "started":
-                self.lives.set(node, time, on=True)
-                self.positions.start(event)
-                self._needs.setdefault(node, []).append((time, None))
+            self._observe_life(event)
         if kind != "role" and (said := data if kind == "ready" else earlier.readiness(kind, data)):
             self._observe_readiness(node, time, said)
         self.changes.append(time)
+
+    def _observe_life(self, event: TraceEvent) -> None:
+        kind, node, time = event.kind, event.node, event.time
+        # A program is probed as soon as it runs, so it may say that it is not ready before it has started.
+        if kind in ENDS or self.lives.within(node, time, NEVER):
+            self.unready.set(node, time, on=False)
+            self._parts.pop(node, None)
+        for spans in (self.lives, self._tenures):
+            spans.set(node, time, on=False)
+        self._duties.set(node, time, on=kind in ("started", "panic"))
+        if kind == "started":
+            self.lives.set(node, time, on=True)
+            self.positions.start(event)
+            self._needs.setdefault(node, []).append((time, None))
 
     def _observe_readiness(self, node: str, time: int, said: Mapping[str, Any]) -> None:
         if type(progress := said.get("progress")) is int:
@@ -168,6 +179,8 @@ class Health:
                 self._needs.setdefault(node, []).append((time, needs))
         elif said.get("ready") is True:
             parts.discard(part)
+            if not parts and (not part or self.unready.within(node, time, NEVER)):
+                self._confirmed.setdefault(node, []).append(time)
         self.unready.set(node, time, on=bool(parts))
 
     def extended(self, first: int, last: int) -> int:
@@ -240,18 +253,72 @@ class Health:
                 replaced = replaced.union(fault.targets)
         return replaced
 
-    def ready(self, quorum: Quorum, first: int, last: int, behind: Iterable[str] = ()) -> Quorum | None:
-        """Return a quorum without the nodes that were not ready or were ``behind``; None if it needs them."""
-        unready = self.unready.sometime(first, last)
-        waiting = {node for node in unready & quorum.nodes if self._needs_at(node, last) is None}.union(
-            behind
+    def ready(self, quorum: Quorum, first: int, last: int) -> Quorum | None:
+        """Return a quorum without the nodes that said that they were not ready; None if it needs them."""
+        return self._without(quorum, self._waiting(quorum, first, last), first, last)
+
+    def recovered(
+        self, quorum: Quorum, faults: Timeline, first: int, last: int, behind: Iterable[str] = ()
+    ) -> Quorum | None:
+        """Return a quorum without the nodes that were recovering or ``behind``; None if it needs them.
+
+        A node that is unready only because the cluster does not work stays in the quorum, and so must serve.
+        """
+        recovering = (
+            node
+            for node in self._waiting(quorum, first, last)
+            if self._is_recovering(node, quorum, faults, first, last)
         )
-        nodes = quorum.nodes - waiting
+        return self._without(quorum, {*recovering, *behind}, first, last)
+
+    def has_relapsed(self, node: str, first: int, last: int) -> bool:
+        """Return whether a node was unready more than once, or is unready at ``last`` long after its start."""
+        spells = self.unready.within(node, first, last)
+        return len(spells) > 1 or any(
+            last <= until and not self._is_starting(node, since, until) for since, until in spells
+        )
+
+    def _waiting(self, quorum: Quorum, first: int, last: int) -> set[str]:
+        unready = self.unready.sometime(first, last) & quorum.nodes
+        return {node for node in unready if self._needs_at(node, last) is None}
+
+    def _without(self, quorum: Quorum, absent: AbstractSet[str], first: int, last: int) -> Quorum | None:
+        """Return what remains of a quorum; None if it is too little, or lacks a leader of the interval."""
+        nodes = quorum.nodes - absent
         if not all(group.survives(nodes) for group in quorum.groups):
             return None
-        if not waiting.isdisjoint(self._tenures.sometime(first, last)):
+        if not absent.isdisjoint(self._tenures.sometime(first, last)):
             return None
-        return quorum._replace(nodes=nodes, members=quorum.members - waiting)
+        return quorum._replace(nodes=nodes, members=quorum.members - absent)
+
+    def _is_recovering(self, node: str, quorum: Quorum, faults: Timeline, first: int, last: int) -> bool:
+        """Return whether a node was unready because it had started, had had a fault, or had been cut off.
+
+        A node that was only cut off recovers from the others, which it cannot do if none of them is ready.
+        """
+        has_source = not quorum.voters <= self.unready.throughout(first, last)
+        for since, until in self.unready.within(node, first, last):
+            earlier = faults.during(self._last_well(node, since), min(until, last))
+            own = (fault for fault in earlier if _hits_node(fault, node, quorum.nodes))
+            if self._is_starting(node, since, until) or any(
+                has_source or f.family not in CUTTING for f in own
+            ):
+                return True
+        return False
+
+    def _is_starting(self, node: str, since: int, until: int) -> bool:
+        """Return whether a node's start explains that it was unready between the two times."""
+        well = self._last_well(node, since)
+        if node not in self.lives:  # it does not report its starts
+            return not any(time < since for time in self._confirmed.get(node, ()))
+        return any(began > well for began, _ in self.lives.within(node, since, until))
+
+    def _last_well(self, node: str, since: int) -> int:
+        """Return the time after which an event may explain that a node became unready at ``since``."""
+        confirmed = self._confirmed.get(node, [])
+        before = bisect_left(confirmed, since)
+        earliest = since - allowance_ns(self.options)
+        return max(earliest, confirmed[before - 1]) if before else earliest
 
     def _stranded(self, nodes: Nodes, members: Nodes, first: int, last: int) -> set[str]:
         """Return the unready nodes that need a position which none of the ready members has reached."""
@@ -327,6 +394,10 @@ class Health:
         spans = joined((f.since - allowance, NEVER if f.stop is None else f.stop.time) for f in new)
         return any(since < began and time - allowance < until for since, until in spans)
 
+    def may_have_leader(self, quorum: Quorum, first: int, last: int) -> bool:
+        """Return whether a node of the quorum led in the interval, or the trace does not say."""
+        return bool(self._leading(quorum.nodes, first, last))
+
     def _leading(self, nodes: Iterable[str], first: int, last: int) -> list[tuple[str, int, int]]:
         """Return (node, since, until) for each tenure of these nodes. If the trace names no leader, any may lead."""
         if self._leader and not self._tenures:
@@ -346,6 +417,13 @@ def _hits(fault: Fault, nodes: Nodes) -> bool:
     if fault.sides is None:
         return not fault.targets or not nodes.isdisjoint(fault.targets)
     return not any(nodes.isdisjoint(side) for side in fault.sides)
+
+
+def _hits_node(fault: Fault, node: str, peers: Nodes) -> bool:
+    """Return whether a fault affects a node, or its link to one of these peers."""
+    if fault.sides is None:
+        return _hits(fault, Nodes({node}))
+    return any(_hits(fault, Nodes({node, peer})) for peer in peers)
 
 
 def _is_clean(partition: Fault, quorum: Nodes, involved: Nodes) -> bool:

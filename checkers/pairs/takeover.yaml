@@ -25,7 +25,7 @@
     - *n2
     - [2, fail, read, x, null, {error: 11}]
     - *n1
-    - *none1
+    - [1, fail, read, x, null, {time_ms: 4200, error: 11}]
     - [nemesis, info, partition, null, {fault: 0, phase: stop, evidence: {bit: true}}, {time_ms: 4400}]
   change: {4: [2, fail, read, x, null, {time_ms: 3100, error: 11}]}
   trace:

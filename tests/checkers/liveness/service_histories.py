@@ -55,3 +55,8 @@ def down(first: int, last: int = 10_000, nodes: Sequence[str] = FIVE, error: Any
 
 def unready(node: str, first: int, last: int = 20_000, **data: Any) -> list[Event]:
     return [(node, "ready", {"ready": False, **data}, first), (node, "ready", {"ready": True, **data}, last)]
+
+
+def restarted(node: str, first: int, last: int = 20_000, **data: Any) -> list[Event]:
+    """Return the events of a node that starts again at ``first``, and is not ready until ``last``."""
+    return [(node, "started", {}, first), *unready(node, first, last, **data)]

@@ -11,7 +11,7 @@ from checkers.liveness.progress import Progress
 from harness.planning.random_streams import Streams
 from tests.checkers.histories import types
 from tests.checkers.liveness.fault_events import NODES, REJECTED, nemesis
-from tests.checkers.liveness.service_histories import check, down, history, run, unready
+from tests.checkers.liveness.service_histories import check, down, history, restarted, run
 from tests.checkers.traces import MS
 from tests.sample_size import sized
 
@@ -69,7 +69,7 @@ CASES = {
     Excuse.SPORADIC: (lambda percent: flaky(percent, dead_ms=range(1000, 3000)), 50, 5),
     Excuse.ELECTING: (elections, 16, 1),
     Excuse.UNREADY: (
-        lambda ms: check(down(1000, 4000), (), *unready("n1", 1000, ms), may_fail=0),
+        lambda ms: check(down(1000, 4000), (), *restarted("n1", 1000, ms), may_fail=0),
         4000,
         2000,
     ),
@@ -94,6 +94,9 @@ def test_each_excuse_is_needed_shown_and_limited(excuse):
         ([13, "URLError: <urlopen error timed out>"], "valid"),
         ([1, "cannot open a client: timed out"], "valid"),  # data
         ("TimeoutError: it did not return within 0.2 s", "valid"),  # data
+        ("Timed out", "valid"),
+        ("context deadline exceeded", "valid"),
+        ({"type": "timeout"}, "valid"),
         ([13, "ConnectionResetError: reset by peer"], "invalid"),
         ([13, "upstream timed out"], "invalid"),
         ([0, "timeout"], "invalid"),
@@ -109,6 +112,28 @@ def test_a_stall_until_the_end_never_passes_however_short_the_timeouts():
     result = stall(200, until_ms=10_000, nodes=["n1"])
     assert result.verdict == "unknown"
     assert "`op_timeout`" in result.why
+
+
+@pytest.mark.parametrize(("until_ms", "verdict"), [(8500, "valid"), (9000, "unknown")])
+def test_writes_that_stall_until_the_final_reads_never_pass_however_short_the_timeouts(until_ms, verdict):
+    ops = history(down(6000, until_ms, error=OWN_TIMEOUT), (), NODES)
+    for op in ops:
+        if op.f == "write" and op.time >= 9000 * MS:
+            op.f = "read"
+    assert run(Progress(), ops, simulated=False).verdict == verdict
+
+
+@pytest.mark.parametrize(("renewed_ms", "verdict"), [(100, "invalid"), (600, "valid")])
+def test_a_lease_that_cannot_have_expired_does_not_excuse_a_rejected_renewal(renewed_ms, verdict):
+    ops = [nemesis(0, "phase", name="main")]
+    for key, ms in enumerate(range(100, 6000, 200)):
+        late = ms + renewed_ms
+        error = REJECTED if 1000 < ms < 4000 else None
+        ops.append(Op(-1, ms * MS, key, "invoke", "grant", key, {"ttl_ms": 500}, "n0"))
+        ops.append(Op(-1, (ms + 5) * MS, key, "ok", "grant", key, {"lease": key}, "n0"))
+        ops.append(Op(-1, late * MS, key, "invoke", "renew", key, {"lease": key}, "n0"))
+        ops.append(Op(-1, (late + 5) * MS, key, "fail" if error else "ok", "renew", key, None, "n0", error))
+    assert run(Progress(), in_order(ops), nodes=["n0"], may_fail=0).verdict == verdict
 
 
 @pytest.mark.parametrize("percent", [50, 75, 90])

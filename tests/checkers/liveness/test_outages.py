@@ -192,16 +192,40 @@ def test_rejections_count_only_if_each_node_of_the_quorum_was_asked() -> None:
     assert found(failing(error=REJECTED), KILL, asked=["n1"], answers=False) == CLUSTER
 
 
-def test_a_rejection_within_the_allowance_does_not_show_that_a_node_is_still_unavailable() -> None:
-    def with_last_request_to_n0(at_ms: int) -> set[str]:
-        request = [
-            Op(-1, at_ms * MS, 10_000, "invoke", "write", node="n0"),
-            Op(-1, (at_ms + 5) * MS, 10_000, "fail", "write", node="n0", error=REJECTED),
-        ]
-        return found(failing(error=REJECTED), [*KILL, *request], asked=["n1"])
+def with_rare_requests_to_n0(times_ms: Sequence[int], *events: Event, until: int = 6000) -> Result:
+    """Check a run in which the backup n1 rejects many writes, and n0 the few that it gets."""
+    requests = []
+    for ms in times_ms:
+        requests.append(Op(-1, ms * MS, 10_000 + ms, "invoke", "write", node="n0"))
+        requests.append(Op(-1, (ms + 5) * MS, 10_000 + ms, "fail", "write", node="n0", error=REJECTED))
+    outcome = failing(fs="write", until=until, error=REJECTED)
+    return check(outcome, [*KILL, *requests], *events, asked=["n1"])
 
-    assert with_last_request_to_n0(1500) == set()
-    assert with_last_request_to_n0(2500) == CLUSTER
+
+@pytest.mark.parametrize(
+    ("times_ms", "expected"),
+    [
+        ([1500], set()),
+        ([4000], set()),
+        ([4000, 4010, 4020, 4070], set()),
+        ([1100, 4000], set()),
+        ([1600, 2200], CLUSTER),
+        ([4000, 4600], CLUSTER),
+    ],
+    ids=["not overdue", "once", "one burst", "before its election", "throughout", "later"],
+)
+@pytest.mark.parametrize("roles", [[], [leads("n0")]], ids=["unknown leader", "known leader"])
+def test_a_brief_rejection_by_a_leader_that_was_rarely_asked_is_no_outage(times_ms, roles, expected) -> None:
+    assert set(types(with_rare_requests_to_n0(times_ms, *roles))) == expected
+
+
+def test_an_outage_that_too_few_requests_leave_unproved_is_listed() -> None:
+    assert [one.type for one in with_rare_requests_to_n0([4000]).tolerated] == ["rarely-asked"]
+
+
+def test_one_overdue_request_at_each_node_suffices_if_none_of_them_led() -> None:
+    assert set(types(with_rare_requests_to_n0([4000], leads("n2")))) == CLUSTER
+    assert set(types(with_rare_requests_to_n0([1500], leads("n2")))) == set()
 
 
 def test_a_client_that_fails_over_may_miss_the_node_that_reaches_a_half_connected_leader() -> None:

@@ -26,7 +26,16 @@ from tests.checkers.liveness.fault_events import (
     nemesis,
     uses,
 )
-from tests.checkers.liveness.service_histories import FIVE, Outcome, check, down, history, run, unready
+from tests.checkers.liveness.service_histories import (
+    FIVE,
+    Outcome,
+    check,
+    down,
+    history,
+    restarted,
+    run,
+    unready,
+)
 from tests.checkers.traces import MS, Event
 
 
@@ -65,12 +74,12 @@ def test_a_node_that_catches_up_is_one_unhealthy_node(kind: str, field: str) -> 
 
 def test_what_unready_nodes_excuse_is_shown_and_limited() -> None:
     def until(last: int) -> Result:
-        return check(down(1000, last), (), *unready("n1", 1000, last), may_fail=0)
+        return check(down(1000, last), (), *restarted("n1", 1000, last), may_fail=0)
 
     assert until(4000).verdict == "valid"
     assert {(e.unit, round(e.count)) for e in exemptions(until(4000))} == {("request", 60), ("second", 2)}
     assert (until(8500).verdict, until(8500).reason) == ("unknown", MOSTLY_EXCUSED)
-    late = check(down(1000, 5500), (), *unready("n1", 1000, 4000), may_fail=0)
+    late = check(down(1000, 5500), (), *restarted("n1", 1000, 4000), may_fail=0)
     assert types(late) == ["quorum-unavailable"]
 
 
@@ -80,12 +89,12 @@ def test_time_without_a_quorum_is_no_exemption() -> None:
 
 
 def test_a_node_is_ready_when_all_its_parts_are() -> None:
-    parts = [*unready("n1", 1000, 1500, part="log"), *unready("n1", 1100, 4000, part="data")]
+    parts = [*restarted("n1", 1000, 1500, part="log"), *unready("n1", 1100, 4000, part="data")]
     assert check(down(1000, 4000, ["n1"]), (), *parts).verdict == "valid"
 
 
 def test_a_node_that_is_still_unready_at_the_end_is_not_valid() -> None:
-    result = check(down(8000, nodes=["n1"]), (), *unready("n1", 8000))
+    result = check(down(8000, nodes=["n1"]), (), *restarted("n1", 8000))
     assert result.verdict == "unknown"
     assert "n1 was not ready" in result.why
 
@@ -398,19 +407,6 @@ def test_a_node_cannot_disown_an_operation_that_it_has_served(code: int) -> None
 @pytest.mark.parametrize(("error", "verdict"), [("RuntimeError", "invalid"), ("timed out", "valid")])
 def test_only_a_timeout_can_be_impatient(error: str, verdict: str) -> None:
     assert check(down(1000, nodes=["n1"], error=error), fault("kill", ["n2"], 500, 1200)).verdict == verdict
-
-
-@pytest.mark.parametrize(
-    ("last", "counts", "found"), [(8000, [], ["node-unavailable"]), (5000, [], []), (8000, range(9), [])]
-)
-def test_readiness_that_flaps_does_not_excuse_for_long(last, counts, found) -> None:
-    flaps = [event for ms in range(1000, last, 800) for event in unready("n1", ms, ms + 10)]
-    assert types(check(down(1000, last, ["n1"]), (), *flaps, *counting(counts))) == found
-
-
-def test_several_nodes_that_stay_unready_do_not_flap() -> None:
-    waiting = [event for node in NODES for event in unready(node, 1000)]
-    assert check(down(1000), (), *waiting).verdict == "unknown"
 
 
 def test_a_permanent_fault_does_not_excuse_the_crash_of_another_node() -> None:

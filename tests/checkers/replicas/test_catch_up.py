@@ -180,3 +180,19 @@ def test_a_damaged_node_makes_a_quorum_with_one_that_needs_no_snapshot(log_after
     one_down = ops(("kill", ["n1"], 6000, 59_000))
     options = {"nodes": ("n0", "n1", "n2"), "may_fail": 1}
     assert found(*started, at("n2", 54, 900), *AHEAD, history=one_down, **options) == expected
+
+
+@pytest.mark.parametrize("kind", ["decide", "apply", "commit"])
+@pytest.mark.parametrize(("last_index", "expected"), [(900, []), (899, ["left-behind"])])
+def test_a_snapshot_moves_a_node_to_its_last_entry(kind, last_index, expected) -> None:
+    before = [at("n2", 54, 900, kind), at("n0", 900, 5000, kind), at("n1", 900, 5001, kind)]
+    assert found(*before, ("n2", "snapshot", {"last_index": last_index}, 21_000)) == expected
+
+
+def test_installing_one_snapshot_again_and_again_is_no_progress() -> None:
+    loop: list[Event] = [("n2", "snapshot", {"last_index": 100}, ms) for ms in range(21_000, 60_000, 1000)]
+    assert found(*AHEAD, *loop) == ["left-behind"]
+
+
+def test_a_snapshot_of_earlier_entries_does_not_move_a_node_back() -> None:
+    assert found(*AHEAD, at("n2", 900, 21_000), ("n2", "snapshot", {"last_index": 100}, 22_000)) == []
