@@ -14,6 +14,7 @@ from harness.cli.cluster_lookup import NameOption, check_env, legacy_cluster, su
 from harness.cli.cluster_table import show, tabulated
 from harness.cli.common import DEFAULT_STORE, BugOption, ImageOption, StoreOption, say
 from harness.errors import OK, UsageError, as_usage_error, nearest, one_line
+from harness.planning.clones import reject_other_copy
 from harness.planning.fields import PYTHON, resolve, split_names
 from harness.planning.flags import parse_pairs
 from harness.planning.options import warn_of_unused
@@ -125,6 +126,7 @@ def _default_env(protocol: str) -> str:
 
 
 def _check_protocol(sut: SystemUnderTest, bug: str | None, config: dict[str, Any]) -> None:
+    reject_other_copy(sut.protocol)
     if bug is not None and bug not in sut.bugs:
         raise UsageError(f"cluster up: --bug: unknown bug {bug!r}{nearest(bug, sut.bugs)}")
     with as_usage_error(ValueError, "cluster up: --config: "):

@@ -11,6 +11,7 @@ import msgspec
 
 from checkers import registry as checkers
 from harness.errors import UsageError, as_usage_error, nearest
+from harness.planning.clones import reject_other_copy
 from harness.planning.environment import Environment, environment_of
 from harness.planning.functions import (
     check_functions,
@@ -116,6 +117,8 @@ def checked(spec: RunSpec) -> Plan:
     """Resolve and validate ``spec``, and return a plan with an empty fault schedule. Raises UsageError."""
     planned = looked_up(spec)
     spec = planned.spec
+    if spec.version is None:
+        reject_other_copy(planned.sut.protocol)
     _check_spares(planned)
     _check_groups(planned)
     check_functions(spec, planned.sut)
