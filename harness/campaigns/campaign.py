@@ -381,8 +381,17 @@ def _resolved(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, Sys
         under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
         return spec, None
+    entry = CAMPAIGN if expect == "valid" or has_faults(spec) else EXPECTED_FAILURE
     with as_usage_error(UsageError, f"{source}: "):
-        return resolve_with_system(fields, CAMPAIGN if expect == "valid" else EXPECTED_FAILURE)
+        return resolve_with_system(fields, entry)
+
+
+def has_faults(spec: RunSpec) -> bool:
+    return bool(spec.disturbances() or spec.upgrade_from)
+
+
+def without_faults(spec: RunSpec) -> RunSpec:
+    return msgspec.structs.replace(spec, nemesis=[], faults=[], heal="all", upgrade_from=None)
 
 
 def _signs_of(spec: RunSpec, sut: SystemUnderTest | None) -> list[str]:
@@ -427,9 +436,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
         ).decode()
         if key not in found:
             limit = spec.time_limit if spec.simulated else min(spec.time_limit, 5.0)
-            found[key] = msgspec.structs.replace(
-                spec, nemesis=[], faults=[], heal="all", bug=None, upgrade_from=None, time_limit=limit
-            )
+            found[key] = msgspec.structs.replace(without_faults(spec), bug=None, time_limit=limit)
     return list(found.values())
 
 

@@ -28,6 +28,8 @@ class Hunt(msgspec.Struct):
     seeds: dict[str, int | None]
     others: tuple[str, ...] = ()
     """the anomalies that its runs showed besides the expected ones"""
+    needs_no_fault: bool = False
+    """whether every run that failed as expected did so without its faults too"""
 
 
 def hunts(entries: Iterable[Entry]) -> list[Hunt]:
@@ -49,7 +51,8 @@ def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
     caught = any(entry.caught for entry in members) and None not in seeds.values()
     name = f"{head.group}: {head.bug or head.system}".removeprefix(": ")
     others = sorted({sign for entry in members for sign in entry.anomalies} - seeds.keys())
-    return Hunt(cell, name, head.bug, len(members), caught, seeds, tuple(others))
+    needs_no_fault = caught and all(entry.needs_no_fault for entry in members if entry.caught)
+    return Hunt(cell, name, head.bug, len(members), caught, seeds, tuple(others), needs_no_fault)
 
 
 def describe(hunt: Hunt) -> str:
@@ -58,7 +61,8 @@ def describe(hunt: Hunt) -> str:
     seen = ", ".join(f"{sign} with seed {seed}" for sign, seed in hunt.seeds.items() if seed is not None)
     missing = ", ".join(sign for sign, seed in hunt.seeds.items() if seed is None)
     if hunt.caught:
-        return f"{hunt.name} caught by {seen}, in {runs}" if seen else f"{hunt.name} caught in {runs}"
+        text = f"{hunt.name} caught by {seen}, in {runs}" if seen else f"{hunt.name} caught in {runs}"
+        return f"{text}, but also without faults" if hunt.needs_no_fault else text
     if not missing:
         return f"{hunt.name} not caught in {runs}"
     found = ", ".join(filter(None, (seen, *hunt.others)))

@@ -161,10 +161,26 @@ def _cell(label: str, runs: Sequence[Entry], missed: Mapping[int, Hunt]) -> Cell
             return Cell("invalid", "not as expected", [run.verdict, f"not found: {missing}"], run)
     if undecided := next((run for run in should_pass if run.verdict == "unknown"), None):
         return Cell("unknown", "unknown", [undecided.undecided or "no result"], undecided)
-    supporting = [run for run in should_fail if run.caught] or should_pass
+    caught = [run for run in should_fail if run.caught]
+    credited = [run for run in caught if not (run.needs_no_fault or run.has_open_cause)]
+    if caught and not credited:
+        return _uncredited(caught[0])
+    supporting = credited or should_pass
     if not supporting:
         return Cell("missed", "no expected failure", ["it occurred under other faults"], runs[0])
     return _as_expected(label, supporting)
+
+
+def _uncredited(run: Entry) -> Cell:
+    """Describe an expected failure that was not shown to need its faults."""
+    if run.needs_no_fault:
+        return Cell(
+            "unknown",
+            "fails without faults too",
+            [_types(run.caught_by), "says nothing about this fault"],
+            run,
+        )
+    return Cell("unknown", "fails, cause unknown", [_types(run.caught_by), "no verdict without faults"], run)
 
 
 def _as_expected(label: str, supporting: Sequence[Entry]) -> Cell:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shutil
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
@@ -14,12 +15,20 @@ from typing import TYPE_CHECKING, Any, Protocol, Self
 import msgspec
 
 from checkers.runs import antithesis
-from harness.campaigns.campaign import Keep, Planned
+from harness.campaigns.campaign import Keep, Planned, has_faults, without_faults
 from harness.campaigns.histograms import binned_lengths
-from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_fraction, recovery_s
+from harness.campaigns.journal_entry import (
+    CONTROL,
+    Bite,
+    Control,
+    Entry,
+    convergence_s,
+    outage_fraction,
+    recovery_s,
+)
 from harness.campaigns.limits import Limits, SpentError, repeating, within
 from harness.campaigns.shared_machine import SharedMachine
-from harness.campaigns.side_by_side import overdue_s, separate_failures
+from harness.campaigns.side_by_side import is_doubtful, overdue_s, separate_failures
 from harness.campaigns.workload_totals import Scope
 from harness.diagnosis import declared
 from harness.diagnosis.identity import identities
@@ -235,7 +244,24 @@ def make_with_steps(job: Job, folder: Path) -> Entry | Failure:
 
         with suppress(SpentError, UsageError), within(job.limits):  # the verdict stands without them
             record_steps(folder)
+    is_planned = job.planned.number >= 0  # unlike the retry of a known failure
+    if isinstance(entry, Entry) and entry.standing == "expected" and is_planned and has_faults(job.spec):
+        entry.control = _control(job, folder / CONTROL)
     return entry
+
+
+def _control(job: Job, folder: Path) -> Control:
+    """Repeat an expected failure without its faults."""
+    planned = msgspec.structs.replace(job.planned, spec=without_faults(job.spec))
+    job = msgspec.structs.replace(job, planned=planned, delay_s=0.0)
+    entry = guarded(job, lambda: make(job, folder))
+    if isinstance(entry, Failure):
+        return Control("unknown", why=entry.message)
+    if entry.verdict == "valid":
+        shutil.rmtree(folder, ignore_errors=True)
+        return Control("valid")
+    node_data.delete(folder)
+    return Control("unknown" if is_doubtful(entry, job.spec) else entry.verdict, entry.anomalies, entry.why)
 
 
 def with_report(job: Job, outcome: Entry | Failure) -> Entry | Failure:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from textwrap import shorten
 from typing import Any, ClassVar, Literal
 
@@ -20,6 +20,8 @@ from nemeses.phrases import count
 from splitbrain_loader.renamed import RenamedKeywords
 
 BRIEF_MAX = 200
+CONTROL = "without-faults"
+"""the directory of a ``Control``, inside that of its run; it is kept unless the control is valid"""
 
 
 class Bite(msgspec.Struct, metaclass=RenamedKeywords):
@@ -34,6 +36,14 @@ class Bite(msgspec.Struct, metaclass=RenamedKeywords):
     bit = property(lambda self: self.effective)  # released names
     did_not_bite = property(lambda self: self.ineffective)
     _released_keywords: ClassVar = {"bit": "effective", "did_not_bite": "ineffective"}
+
+
+class Control(msgspec.Struct, frozen=True):
+    """The repetition of an expected failure without its faults. It keeps the seed and any planted bug."""
+
+    verdict: Verdict
+    anomalies: list[str] = []
+    why: str = ""
 
 
 class Entry(msgspec.Struct, kw_only=True):
@@ -90,6 +100,8 @@ class Entry(msgspec.Struct, kw_only=True):
     wanted: list[str] = []
     caught: bool = False
     caught_by: list[str] = []
+    control: Control | None = None
+    """only an expected failure under faults has one, and none from before 0.9.0"""
     operations: int = 0
     ok: int = 0
     bite: dict[str, Bite] = {}
@@ -152,6 +164,18 @@ class Entry(msgspec.Struct, kw_only=True):
         if self.expect == "valid":
             return self.verdict
         return "expected" if self.caught else "missed"
+
+    @property
+    def needs_no_fault(self) -> bool:
+        """Whether the control would have met the expectation too, as far as this run does."""
+        if self.control is None or self.control.verdict != "invalid":
+            return False
+        return not self.wanted or set(self.caught_by) <= set(self.control.anomalies)
+
+    @property
+    def has_open_cause(self) -> bool:
+        """Whether the control had no verdict."""
+        return self.control is not None and self.control.verdict == "unknown"
 
     @property
     def failures(self) -> list[Identity]:
@@ -248,13 +272,14 @@ def warnings(entries: Iterable[Entry]) -> list[str]:
     kinds: dict[str, list[Entry]] = {}
     held: dict[str, bool] = {}
     late: list[float] = []
+    entries = list(entries)
     for entry in entries:
         held |= {message: holds or held.get(message, False) for message, holds in entry.held.items()}
         if entry.verdict == "valid" and entry.why:
             kinds.setdefault(entry.reason, []).append(entry)
         if entry.late_s is not None:
             late.append(entry.late_s)
-    lines = []
+    lines = [f"warning: {lack}; {remedy}" for lack, remedy in uncredited(entries)]
     if late:
         lines.append(
             f"warning: in {count(len(late), 'run')}, faults were injected up to {max(late):.0f} s late"
@@ -267,6 +292,23 @@ def warnings(entries: Iterable[Entry]) -> list[str]:
     if missed := never_held(held):
         lines.append(f"warning: in all runs together, {missed}")
     return lines
+
+
+def uncredited(entries: Sequence[Entry]) -> Iterator[tuple[str, str]]:
+    """Yield which expected failures were not shown to need their faults, each kind with its remedy."""
+    if runs := [entry for entry in entries if entry.needs_no_fault]:
+        lack = f"no fault is credited with {count(len(runs), 'expected failure')}"
+        yield (
+            f"{lack}: {runs[0].system} {runs[0].task} fails without faults too ({runs[0].folder}/{CONTROL})",
+            "choose a workload and settings that pass without faults, or remove the faults",
+        )
+    if runs := [entry for entry in entries if entry.has_open_cause]:
+        lack = f"no fault is credited with {count(len(runs), 'expected failure')}"
+        why_unknown = runs[0].control.why if runs[0].control else ""
+        yield (
+            f"{lack}: {runs[0].folder} had no verdict without its faults ({why_unknown})",
+            "repeat the campaign once that is corrected",
+        )
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:

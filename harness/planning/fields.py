@@ -82,7 +82,7 @@ HUNT = EntryPoint(fits_workload=False, implies_upgrade=False)
 """a hunt, from the command line or Python. It chooses workloads and faults itself"""
 CAMPAIGN = EntryPoint(chooses_env=False, fits_long_fault=False)
 EXPECTED_FAILURE = replace(CAMPAIGN, fits_workload=False)
-"""a campaign's runs with ``expect: invalid``. The failure may be the very one that an unfitting workload shows"""
+"""a campaign's runs with ``expect: invalid`` and no faults. They expect the failure of an unfitting workload"""
 EXACT = EntryPoint(
     chooses_env=False,
     fits_workload=False,
