@@ -1,6 +1,6 @@
 # With `-F`, beanstalkd never syncs its log, so a power loss takes acknowledged jobs with it. `-s` restores the default size
 # of a log file, because a crash during compaction can lose a job with any setting (see ../README.md).
-# Environments: process.
+# Environments: process and vm.
 name: beanstalkd-control
 baseline: false  # the last group takes its place
 defaults:

@@ -1,6 +1,6 @@
 # An etcd node answers serializable reads from its own data, so it returns old values while it is cut off. It answers no
 # linearizable read then.
-# Environments: process (as root).
+# Environments: process (as root), docker and vm.
 name: etcd-control
 baseline: false  # the last group takes its place
 defaults:

@@ -11,6 +11,7 @@ defaults:
   time_limit: 30
   recovery_s: 20
   rate: 30
+  op_timeout: 3
   faults:
     - {start_ms: 2000, stop_ms: 27000, family: partition, shape: isolated-leader, target: leader}
 runs:

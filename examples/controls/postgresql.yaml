@@ -11,10 +11,10 @@ defaults:
   time_limit: 14
   recovery_s: 3
   rate: 120
-  faults:  # several, because one may come just after a flush
+  faults:  # several, at uneven intervals, because one may come just after a flush
     - {start_ms: 2000, stop_ms: 2500, family: kill, shape: explicit, target: [n0]}
     - {start_ms: 6300, stop_ms: 6800, family: kill, shape: explicit, target: [n0]}
-    - {start_ms: 10600, stop_ms: 11100, family: kill, shape: explicit, target: [n0]}
+    - {start_ms: 10900, stop_ms: 11400, family: kill, shape: explicit, target: [n0]}
 runs:
   - name: safe
     defaults: {options: {config: {flags: -c synchronous_commit=on}}}
