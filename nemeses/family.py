@@ -51,6 +51,8 @@ class Effect(msgspec.Struct):
     targets: list[str]
     detail: dict[str, Any]
     evidence: dict[str, Any] = {}
+    chosen: dict[str, int | str] = {}
+    """parameters that the fault chose by looking at the nodes. The stored schedule gains them, for replays"""
 
 
 def not_felt(evidence: dict[str, Any], why: str) -> dict[str, Any]:
@@ -64,9 +66,9 @@ def not_felt(evidence: dict[str, Any], why: str) -> dict[str, Any]:
 class Parameter(msgspec.Struct, frozen=True):
     """A parameter of a fault variant, such as a delay or a loss rate.
 
-    Its value is an integer from ``low`` to ``high``, one of ``choices`` or, if ``names`` is set, a space-separated
-    list of nodes. ``draw`` generates a random value. ``doc`` is its meaning, for the reference. A schedule may
-    omit an ``optional`` parameter, and ``Shape.draw`` leaves it out.
+    Its value is an integer from ``low`` to ``high``, one of ``choices``, a path if ``is_path`` is set or, if
+    ``names`` is, a space-separated list of nodes. ``draw`` generates a random value. ``doc`` is its meaning, for the
+    reference. A schedule may omit an ``optional`` parameter, and ``Shape.draw`` leaves it out.
     """
 
     name: str
@@ -77,11 +79,19 @@ class Parameter(msgspec.Struct, frozen=True):
     names: bool = False
     doc: str = ""
     optional: bool = False
+    is_path: bool = False
 
     def wrong(self, value: object) -> str:
         """Return a one-line error message if ``value`` is invalid for this parameter, else ""."""
         if self.names:
             return "" if isinstance(value, str) and value.split() else f"{value!r}, expected node names"
+        if self.is_path:
+            is_relative = isinstance(value, str) and not {"", ".", ".."}.intersection(value.split("/"))
+            return (
+                ""
+                if is_relative
+                else f"{value!r}, expected a relative path without . or .., such as wal/0.log"
+            )
         if self.choices:
             return "" if value in self.choices else f"{value!r}, expected one of {', '.join(self.choices)}"
         if type(value) is int and self.low <= value <= self.high:

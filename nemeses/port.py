@@ -48,7 +48,11 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 
 
 class Damage(msgspec.Struct, frozen=True):
-    """Lost files, or damage to a node's largest file at ``position_ppm`` millionths of its length."""
+    """Lost files, or damage to one file.
+
+    With neither ``file`` nor ``file_ppm``, this is the largest file, at ``position_ppm`` millionths of its length.
+    Otherwise, the position in a real node's file counts only bytes that are not zero.
+    """
 
     how: str
     """``bit-flip``: one bit is changed; ``lost-sector``: 512 bytes are zero; ``truncated``: the file ends at
@@ -56,7 +60,20 @@ class Damage(msgspec.Struct, frozen=True):
     """
     position_ppm: int = 0
     spares_snapshots: bool = False
-    """whether the write-ahead log's snapshots are passed over in the choice of the largest file"""
+    """whether the write-ahead log's snapshots are passed over in the choice of the file"""
+    file: str = ""
+    """the file's path in the data directory, or a pattern, whose largest match is meant"""
+    file_ppm: int | None = None
+    """if there is no such ``file``: which of the files that the node has written and reads again, in millionths"""
+
+
+class DamagedFile(msgspec.Struct, frozen=True):
+    """The place of a ``Damage``: a path in the node's data directory, and the offset in that file."""
+
+    path: str
+    offset: int
+    was_read: bool | None = False
+    """whether the node has read the file since; None if that cannot be observed"""
 
 
 class Lie(msgspec.Struct, frozen=True):
@@ -270,6 +287,17 @@ class DataPort(ProcessPort, Protocol):
 
         Returns the number of bytes actually changed. If the node is already down, does nothing and returns 0.
         """
+        ...
+
+    async def begin_trial(self, node: str, damage: Damage) -> bool:
+        """If ``damage`` needs to know which files the node reads, kill the node, watch its files, and return True.
+
+        The caller then starts the node, and lets it serve, before it calls ``damage``.
+        """
+        ...
+
+    async def damaged_file(self, node: str) -> DamagedFile | None:
+        """Return the file that the latest ``damage`` has corrupted. None if there is none, and in the simulator."""
         ...
 
     async def mend(self, node: str) -> None:

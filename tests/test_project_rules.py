@@ -41,13 +41,18 @@ FLEET_CLIENTS = (
 
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
-    "time.time": ("harness/live/members/last_words.py", "harness/gating/real/builds.py"),
+    "time.time": (
+        "harness/live/faults/damager.py",
+        "harness/live/members/last_words.py",
+        "harness/gating/real/builds.py",
+    ),
     "time.time_ns": (
         "nodes/clock.py",
         "nodes/tcp/roster.py",
         "nodes/tcp/tls.py",
         "harness/campaigns/tested_code.py",
         "harness/live/containers/container.py",
+        "harness/live/faults/mount.py",
         "harness/systems/pysyncobj_node.py",
         "fleet/offline.py",
         "fleet/quorum.py",

@@ -89,6 +89,8 @@ def _target_table(ways: Iterable[str]) -> Table:
 
 
 def _range(parameter: Parameter) -> str:
+    if parameter.is_path:
+        return "a path"
     return (
         "names"
         if parameter.names

@@ -54,7 +54,7 @@ from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
 from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival, LockPointPort
-from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
+from nemeses.port import Damage, DamagedFile, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nemeses.services import Services
 from nemeses.types.disk import LOST
 from nemeses.types.lose_reply import CLIENTS, ReplyLoss
@@ -766,6 +766,12 @@ class LiveCluster(LiveRuntime):
         if damage.how == LOST and changed:
             self.note(node, "disk_lost", {"lost_bytes": changed})
         return changed
+
+    async def begin_trial(self, node: str, damage: Damage) -> bool:
+        return await self._members[node].machine.begin_trial(self._fair(damage))
+
+    async def damaged_file(self, node: str) -> DamagedFile | None:
+        return await self._members[node].machine.damaged_file()
 
     async def mend(self, node: str) -> None:
         await self._members[node].machine.mend()

@@ -14,7 +14,7 @@ from nemeses.family import Shape, Slot, single
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.schedule import Schedule, check_faults
-from nemeses.types.disk import DAMAGES
+from nemeses.types.disk import DAMAGES, FILE, with_any_file
 from nemeses.types.kill import NEVER_STARTS
 
 LENGTH_MS = 60_000
@@ -25,6 +25,8 @@ def named_fault(planned: Plan, name: str, parameters: Mapping[str, int | str], s
     """Return the fault that ``name`` means. Other ``parameters`` than these are random. Raises UsageError."""
     try:
         fault = _drawn(planned, name, stream)
+        if planned.sut.protocol is None and FILE.name not in parameters:
+            fault = with_any_file(fault, stream)
         fault = replace(fault, parameters={**fault.parameters, **parameters})
         check_faults([fault])
         check_schedule(planned, Schedule(faults=[fault]))

@@ -46,6 +46,7 @@ from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
 from nemeses.types.clock import within_drift
+from nemeses.types.disk import with_any_file
 from nodes.declarations import Declaration
 from nodes.description import System
 from splitbrain_io import assertions
@@ -418,6 +419,9 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         )
     if added:
         schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
+    if sut.protocol is None:
+        files = streams.stream("damaged-files")
+        schedule = Schedule(faults=[with_any_file(fault, files) for fault in schedule.faults])
     return [*nemesis, *upgrades, *maintained], schedule
 
 

@@ -349,6 +349,8 @@ class NemesisDriver:
         requests = self._recorder.requests
         async with applied(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
+            if effect.chosen:
+                self._store_choices(number, effect.chosen)
             if fault.permanent:
                 view.make_permanent()
                 for node in targets if LIFE in takes else ():
@@ -383,9 +385,16 @@ class NemesisDriver:
         value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
         self._note(fault, value | ({"until": healing_ns} if healing_ns < self._runtime.now() else {}))
 
+    def _store_choices(self, number: int, chosen: dict[str, int | str]) -> None:
+        faults = list(self.schedule.faults)
+        faults[number] = msgspec.structs.replace(
+            faults[number], parameters=faults[number].parameters | chosen
+        )
+        self.schedule = Schedule(faults=faults)
+
     def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
         """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""
-        if "idle" not in evidence or "nodes" not in evidence:
+        if "idle" not in evidence or "nodes" not in evidence or "acted" in evidence:
             return evidence
         failed = failed_during(self._recorder.ops, self._recorder.faults, start)
         observed = {name: value for name, value in evidence.items() if name != "idle"}

@@ -225,7 +225,7 @@ class Recording:
             trace.close()
             self._guard.close()
             recorder.close()
-            if folder is not None and planned.schedule != schedule:  # a sweep has chosen its crashes
+            if folder is not None and planned.schedule != schedule:  # faults have chosen crashes or files
                 planned.schedule.dump(folder / "schedule.yaml")
             if needs is not None:
                 self._options["needs"] = needs.table()

@@ -529,6 +529,13 @@ class SimCluster:
     async def damage(self, node: str, damage: Damage) -> int:
         return self._nodes[node].damage(self._fair(damage)) if self._nodes[node].up else 0
 
+    async def begin_trial(self, node: str, damage: Damage) -> bool:
+        del node, damage
+        return False
+
+    async def damaged_file(self, node: str) -> None:
+        del node
+
     async def mend(self, node: str) -> None:
         self._nodes[node].mend()
 

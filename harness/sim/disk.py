@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from fnmatch import fnmatchcase
 
 from harness.planning.random_streams import Stream
 from nemeses.port import Damage
@@ -259,7 +260,7 @@ class SimFiles:
             self.damaged = sum(len(file.data) for file in self._aside.values())
             return self.damaged
         names = [n for n in self.list() if not (damage.spares_snapshots and n.startswith(SUMMARY))]
-        name = max(names, key=lambda n: (len(self._names[n].data), n), default=None)
+        name = max(self._eligible(names, damage), key=lambda n: (len(self._names[n].data), n), default=None)
         if name is None or not self._names[name].data:
             return 0
         file = self._names[name]
@@ -278,6 +279,14 @@ class SimFiles:
         self._backup = (name, before, after)
         self.damaged = sum(map(int.__ne__, before, after)) + len(before) - len(after)
         return self.damaged
+
+    def _eligible(self, names: Sequence[str], damage: Damage) -> Sequence[str]:
+        """Return those of the files of which ``damage`` changes the largest."""
+        named = [name for name in names if fnmatchcase(name, damage.file or "*")]
+        if damage.file_ppm is None or (damage.file and named):
+            return named
+        filled = sorted(name for name in names if self._names[name].data)
+        return [filled[len(filled) * damage.file_ppm // 1_000_000]] if filled else []
 
     def mend(self, *, down: bool) -> None:
         """Revert injected file corruption, provided that the node is ``down`` and has not modified the file since."""

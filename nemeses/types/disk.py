@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any
 
+from msgspec.structs import replace
+
 from nemeses.draws import Draws
 from nemeses.family import (
     REACHABLE,
@@ -17,10 +19,11 @@ from nemeses.family import (
     Words,
     each,
     linger,
+    not_felt,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes
-from nemeses.port import Damage, DataPort, DiskPort, DiskTrouble, NodeState
+from nemeses.phrases import Phrase, count, duration, listing, mapping, number, of_nodes
+from nemeses.port import Damage, DamagedFile, DataPort, DiskPort, DiskTrouble, NodeState
 from nemeses.targets import resolve
 
 DELAY_US_MAX = 10_000_000
@@ -30,9 +33,22 @@ CORE_MIN = 3
 FULL, FULL_COW = "full", "full-cow"
 LOST = "lost"
 LOST_SNAPSHOTS = "lost-snapshots"
-DAMAGES = ("bit-flip", "lost-sector", "truncated", LOST)
+CORRUPTIONS = ("bit-flip", "lost-sector", "truncated")
+"""the variants that change one file"""
+DAMAGES = (*CORRUPTIONS, LOST)
 """the variants that change the stored data of any system"""
 _RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)
+START_NS, POLL_NS = 10_000_000_000, 50_000_000
+"""how long a fault waits at most for a restarted node to finish its start, and how often it looks"""
+TRIAL_NS = 500_000_000
+"""how long a node serves after a trial restart, since it may read some files only on demand"""
+UNREAD = (
+    "{node} did not read the damaged file {path}; lengthen the fault, or name a file that the node reads in the "
+    "fault's parameter `file`"
+)
+NO_SUCH_FILE = (
+    "{node} has no data in a file {path}; name a path in its data directory, or a pattern such as wal/*"
+)
 
 
 @asynccontextmanager
@@ -50,25 +66,96 @@ async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[
     effect = Effect(struck, record)
     since = port.now()
     damaged: dict[str, int] = {}
+    files: dict[str, DamagedFile] = {}
 
     async def begin(node: str) -> None:
-        if fault.shape in _RESTARTING:
-            damage = Damage(fault.shape, int(fault.parameters.get("position_ppm", 0)))
-            damaged[node] = await port.damage(node, damage)
-            await port.start(node)
-        else:
+        if fault.shape not in _RESTARTING:
             await port.set_disk(node, _trouble(fault))
+            return
+        damage = _damage(fault.shape, fault.parameters | effect.chosen)
+        damaged[node] = await port.damage(node, damage)
+        if (file := await port.damaged_file(node)) is not None:
+            files[node] = file
+            if damage.file_ppm is not None and not damage.file:
+                effect.chosen = {FILE.name: file.path}
+        await port.start(node)
 
     try:
-        await each(port, struck, begin)
+        if FILE_PPM.name in fault.parameters:
+            await each(port, struck, lambda node: _learn_reads(fault, port, node))
+            for node in struck:  # the first chooses the file for all, because a schedule names only one
+                await begin(node)
+        else:
+            await each(port, struck, begin)
+        if files:
+            record["files"] = {n: {"path": files[n].path, "offset": files[n].offset} for n in sorted(files)}
         yield effect
         await linger(fault, port, since)
+        await _await_starts(port, list(files))
         after = await port.observe()
         nodes = {n: evidence(before[n], after[n], damaged.get(n)) for n in struck}
-        delay_us = int(fault.parameters.get("delay_us", 0))
-        effect.evidence = {"nodes": nodes, "bit": any(_failed(node, delay_us) for node in nodes.values())}
+        for node, file in files.items():
+            latest = await port.damaged_file(node)
+            is_same = latest is not None and (latest.path, latest.offset) == (file.path, file.offset)
+            was_read = latest.was_read if latest is not None and is_same else None
+            nodes[node] |= {"file": file.path, "offset": file.offset, "was_read": was_read}
+        effect.evidence = _weighed(fault, nodes)
     finally:
         await each(port, struck, lambda node: _heal(fault, port, node))
+
+
+def with_any_file(fault: Fault, stream: Draws) -> Fault:
+    """Let a generated corruption fault choose among the files that a third-party node reads. Leave others alone."""
+    if fault.family != FAMILY.name or fault.shape not in CORRUPTIONS:
+        return fault
+    return replace(fault, parameters={**fault.parameters, FILE_PPM.name: FILE_PPM.draw(stream)})
+
+
+def _damage(shape: str, parameters: Mapping[str, int | str]) -> Damage:
+    file_ppm = parameters.get(FILE_PPM.name)
+    return Damage(
+        shape,
+        int(parameters.get("position_ppm", 0)),
+        file=str(parameters.get(FILE.name, "")),
+        file_ppm=None if file_ppm is None else int(file_ppm),
+    )
+
+
+async def _learn_reads(fault: Fault, port: DiskPort, node: str) -> None:
+    """Restart the node on intact data, if it is not yet known which of its files it reads."""
+    if await port.begin_trial(node, _damage(fault.shape, fault.parameters)):
+        await port.start(node)
+        await _await_starts(port, [node])
+        await port.sleep_until(port.now() + TRIAL_NS)
+
+
+async def _await_starts(port: DiskPort, nodes: Sequence[str]) -> None:
+    """Wait until each node serves or has exited, so that it has had the time to read its files."""
+    deadline = port.now() + START_NS
+    while nodes and port.now() < deadline:
+        states = await port.observe()
+        if not any(states[node].up and states[node].starting for node in nodes):
+            return
+        await port.sleep_until(port.now() + POLL_NS)
+
+
+def _weighed(fault: Fault, nodes: Mapping[str, dict[str, Any]]) -> dict[str, Any]:
+    """Return the fault's evidence. Damage to a real node's file counts only if the node has read that file."""
+    delay_us = int(fault.parameters.get("delay_us", 0))
+    failed = [name for name, node in nodes.items() if _failed(node, delay_us)]
+    seen = {"nodes": nodes, "bit": bool(failed)}
+    reads = [nodes[name].get("was_read", True) for name in failed]
+    if any(reads):
+        return seen
+    if None in reads:
+        return {**seen, "observable": False}
+    if failed:
+        return not_felt(seen, UNREAD.format(node=failed[0], path=nodes[failed[0]]["file"]))
+    restarted = [name for name, node in nodes.items() if _has_restarted(node)]
+    if restarted and FILE.name in fault.parameters:
+        why = NO_SUCH_FILE.format(node=restarted[0], path=fault.parameters[FILE.name])
+        return not_felt({**seen, "bit": True}, why)
+    return seen
 
 
 def _last_copies(port: DiskPort, nodes: Sequence[str], states: Mapping[str, NodeState]) -> list[str]:
@@ -123,12 +210,15 @@ def evidence(before: NodeState, after: NodeState, damaged: int | None = None) ->
 def _failed(node: dict[str, Any], delay_us: int) -> bool:
     """Return whether the node started on bad data, got an I/O error, or had syncs slowed by half of ``delay_us``."""
     if "damaged" in node:
-        started = node["was_up"] and node["incarnation_after"] > node["incarnation_before"]
-        return bool(started and node["damaged"] > 0)
+        return bool(_has_restarted(node) and node["damaged"] > 0)
     if not delay_us:
         return bool(node["refused"] > 0)
     longer_us = node["sync_us"] - node["sync_us_before"]
     return bool(node["syncs"] > 0 and 2 * longer_us >= delay_us)
+
+
+def _has_restarted(node: dict[str, Any]) -> bool:
+    return bool(node["was_up"] and node["incarnation_after"] > node["incarnation_before"])
 
 
 def _mean_us(took_ns: int, syncs: int) -> int:
@@ -155,10 +245,21 @@ _DATA = {
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     shape, whose = str(detail.get("shape", "")), listing(targets) or "a node"
     if shape in _DATA:
-        return Phrase(whose, "", f"restarted with {_DATA[shape]}")
+        return Phrase(whose, "", f"restarted with {_DATA[shape]}{_places(mapping(detail.get('files')))}")
     if shape == "slow":
         return Phrase(f"syncs on {whose}", "", f"took {duration(number(detail, 'delay_us') * 1000)} longer")
     return Phrase(whose, "", f"had {_DISKS.get(shape, 'a faulty disk')}")
+
+
+def _places(files: Mapping[str, Any]) -> str:
+    """Say where the damage is, as in " (wal/0.log at byte 512)". Of several nodes, each is named."""
+    places = {node: _place(file["path"], file["offset"]) for node, file in files.items()}
+    named = [place if len(places) == 1 else f"{node}: {place}" for node, place in places.items()]
+    return f" ({'; '.join(named)})" if named else ""
+
+
+def _place(path: str, offset: int) -> str:
+    return f"{path} at byte {offset:,}"
 
 
 def _observed(evidence: dict[str, Any]) -> str:
@@ -167,6 +268,9 @@ def _observed(evidence: dict[str, Any]) -> str:
         gone = " and exited" if state.get("exit_status") is not None and not state.get("up") else ""
         if "damaged" in state:
             what = f"{name} was restarted with {count(state['damaged'], 'byte')} changed or missing"
+            if "file" in state:
+                what += f" in {_place(state['file'], state['offset'])}"
+                what += ", which it read" if state["was_read"] else ""
         elif state.get("refused"):
             what = f"{name} had {count(state['refused'], 'write')} rejected"
         else:
@@ -181,7 +285,28 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 _FEW = (("one", 2), ("leader", 3), ("minority", 2))
 _POSITION = Parameter(
-    "position_ppm", 0, PPM - 1, lambda s: s.below(PPM), doc="the offset of the damage in the file"
+    "position_ppm",
+    0,
+    PPM - 1,
+    lambda s: s.below(PPM),
+    doc="the place of the damage in the file, in millionths",
+)
+FILE = Parameter(
+    "file",
+    0,
+    0,
+    lambda _: "*",
+    doc="the file in the data directory, or a pattern such as `wal/*.wal`, whose largest match is damaged",
+    optional=True,
+    is_path=True,
+)
+FILE_PPM = Parameter(
+    "file_ppm",
+    0,
+    PPM - 1,
+    lambda s: s.below(PPM),
+    doc="chooses among the files that the node has written and reads again, unless it has a `file`",
+    optional=True,
 )
 _DELAY = Parameter(
     "delay_us", 1, DELAY_US_MAX, lambda s: s.between(20_000, 250_000), doc="the extra time of each sync"
@@ -198,7 +323,7 @@ def _damaging(name: str, doc: str, weight: int) -> Shape:
         doc,
         weight,
         (*_FEW, ("follower", 1)),
-        (_POSITION,),
+        (_POSITION, FILE, FILE_PPM),
         nodes_min=3,
         percent=(20, 70),
         uses=(DataPort,),
@@ -234,7 +359,8 @@ FAMILY = Family(
     needs=REACHABLE,
     uses=(DiskPort,),
     words=Words(_phrase, _observed, rank=30),
-    evidence="a write or a sync failed, syncs became slower, or the node restarted on damaged data",
+    evidence="a write or a sync failed, syncs became slower, or the node restarted on damaged data and, on a "
+    "real cluster, read the damaged file",
     details="A node that exits on an I/O error is restarted when the fault ends. So is every third-party node "
     "that had an error, as it may reject requests until then, unless the system promises "
     "`recovers_from_disk_errors`. The verdict lists these restarts. "
@@ -245,7 +371,10 @@ FAMILY = Family(
     "fails, and none in `syncfs`. As in ext4, a full disk accepts overwrites, and writes into space that "
     "`fallocate` has reserved. Appends and writes into holes fail. `full-cow` accepts only writes into reserved "
     "space, and even a hunt injects it only if it is named. "
-    "A corruption fault kills the node, modifies its largest file and restarts the node. If the node refuses to "
-    "start, the file is restored when the fault ends. Generated schedules corrupt at most a minority of the "
+    "A corruption fault kills the node, modifies one file and restarts the node. If the node refuses to "
+    "start, the file is restored when the fault ends. Generated faults of third-party nodes have a `file_ppm`, and "
+    "may restart the node once before the damage, to see which files it reads. With `file` or `file_ppm`, the "
+    "position in a real file counts only bytes that are not zero. With neither, the largest file is damaged. "
+    "Generated schedules corrupt at most a minority of the "
     "nodes. A hybrid's voters are spared while there are fewer than three.",
 )

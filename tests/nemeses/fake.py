@@ -176,6 +176,13 @@ class FakePort:
         self.states[node].damaged = 1
         return 1
 
+    async def begin_trial(self, node: str, damage: Damage) -> bool:
+        del node, damage
+        return False
+
+    async def damaged_file(self, node: str) -> None:
+        del node
+
     async def mend(self, node: str) -> None:
         if self._may("mend", node):
             self.states[node].damaged = 0

@@ -1,6 +1,6 @@
 """Corrupts or wipes a stopped node's data, and restores them, by running shell scripts on the node's machine.
 
-Corruption alters the largest file in the data folder and saves copies of the original and the corrupted version. The
+Corruption alters one file (damager.py chooses it) and saves copies of the original and the corrupted version. The
 original is restored only if the node has not modified the corrupted file since.
 
 A wipe moves all files, or only the snapshots, aside. They are restored if the node refuses to start without them.
@@ -9,10 +9,12 @@ A wipe moves all files, or only the snapshots, aside. They are restored if the n
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
+from typing import NamedTuple
 
 from harness.live.remote.port import Remote, RemoteError, checked
 from nemeses.port import Damage
-from nemeses.types.disk import LOST, LOST_SNAPSHOTS
+from nemeses.types.disk import LOST, PPM
 from nodes.wal import SUMMARY
 
 SECTOR = 512
@@ -31,15 +33,69 @@ _CHANGES = {
 }
 
 
-def damage(remote: Remote, folder: str, damage: Damage) -> int:
-    """Corrupt or wipe a stopped node's data in ``folder``. Return the bytes affected. Raises RemoteError."""
+# Halves the range that has the wanted nonzero byte, because to list all such bytes of a large file is slow.
+_AT_WRITTEN_BYTE = (
+    'part() { tail -c "+$((at + 1))" "$f" | head -c "$1"; }; written() { part "$1" | tr -d "\\000" | wc -c; }; '
+    'at=0; len=$n; total=$(written "$n"); [ "$total" -gt 0 ] || { echo 0 0; exit 0; }; '
+    f"skip=$((total * ppm / {PPM})); "
+    'while [ "$len" -gt 65536 ]; do half=$((len / 2)); found=$(written "$half"); '
+    'if [ "$skip" -lt "$found" ]; then len=$half; '
+    "else skip=$((skip - found)); at=$((at + half)); len=$((len - half)); fi; done; "
+    'set -- $(part "$len" | cmp -l - /dev/zero 2>/dev/null | sed -n "$((skip + 1))p"); at=$((at + $1 - 1))'
+)
+_AT_ANY_BYTE = f"at=$((n * ppm / {PPM}))"
+
+
+class DataFile(NamedTuple):
+    """``name`` is relative to the data directory, and ``changed`` is a Unix time."""
+
+    name: str
+    size: int
+    changed: float
+
+
+def data_files(remote: Remote, folder: str, damage: Damage) -> list[DataFile]:
+    """List the files that ``damage`` may change, except empty ones. The node may be running."""
+    script = f"cd {shlex.quote(folder)} && {_find(damage)} -size +0 -printf '%s %T@ %P\\n' 2>/dev/null"
+    files = []
+    for line in remote.run(script, repeatable=True).text.splitlines():
+        with suppress(ValueError):  # the rest of a name that has a line break
+            size, changed, name = line.split(" ", 2)
+            files.append(DataFile(name, int(size), float(changed)))
+    return files
+
+
+def largest(remote: Remote, folder: str, damage: Damage) -> list[str]:
+    """Name the largest file that ``damage`` may change, if there is one. Raises RemoteError."""
+    script = f"cd {shlex.quote(folder)} && {_find(damage)} -exec ls -S {{}} + | head -n 1"
+    return [line.removeprefix("./") for line in checked(remote, script, repeatable=True).text.splitlines()]
+
+
+def _find(damage: Damage) -> str:
+    spared = f" ! -name '{SUMMARY}.*'" if damage.spares_snapshots else ""
+    return f"find . -type f ! -name '*.synced'{spared}"
+
+
+def corrupt(remote: Remote, folder: str, damage: Damage, name: str) -> tuple[int, int]:
+    """Corrupt a stopped node's file. Return the offset, and the number of bytes affected. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
-    wipe = {LOST: _loss, LOST_SNAPSHOTS: _snapshot_loss}.get(damage.how)
-    answer = checked(remote, wipe(place, aside) if wipe else _change(place, aside, damage))
-    try:
-        return int(answer.text.split()[-1])
-    except (ValueError, IndexError) as e:
-        raise RemoteError(f"{remote.name}: cannot corrupt the data in {folder}: {answer.last_line}") from e
+    offset, changed = _numbers(remote, folder, _change(place, aside, damage, name), 2)
+    return offset, changed
+
+
+def wipe(remote: Remote, folder: str, damage: Damage) -> int:
+    """Remove a stopped node's files or snapshots. Return the number of bytes removed. Raises RemoteError."""
+    script = _loss if damage.how == LOST else _snapshot_loss
+    return _numbers(remote, folder, script(shlex.quote(folder), shlex.quote(f"{folder}.before")), 1)[0]
+
+
+def _numbers(remote: Remote, folder: str, script: str, count: int) -> list[int]:
+    """Run a script that damages data, and return the numbers in its last line."""
+    answer = checked(remote, script)
+    words = answer.last_line.split()
+    if len(words) != count or not all(word.isdecimal() for word in words):
+        raise RemoteError(f"{remote.name}: cannot corrupt the data in {folder}: {answer.last_line}")
+    return [int(word) for word in words]
 
 
 def _loss(place: str, aside: str) -> str:
@@ -59,25 +115,24 @@ def _snapshot_loss(place: str, aside: str) -> str:
     )
 
 
-def _change(place: str, aside: str, damage: Damage) -> str:
+def _change(place: str, aside: str, damage: Damage, name: str) -> str:
     change = _CHANGES[damage.how].replace("{mask}", str(1 << damage.position_ppm % 8))
-    spared = f"! -name '{SUMMARY}.*' " if damage.spares_snapshots else ""
+    locate = _AT_WRITTEN_BYTE if damage.file or damage.file_ppm is not None else _AT_ANY_BYTE
     return (
-        f"set -e; mkdir -p {aside}; cd {place}; "
-        f"f=$(find . -type f ! -name '*.synced' {spared}-exec ls -S {{}} + | head -n 1); "
-        '[ -n "$f" ] || { echo 0; exit 0; }; '
-        'n=$(wc -c < "$f"); [ "$n" -gt 0 ] || { echo 0; exit 0; }; '
-        f"at=$((n * {damage.position_ppm} / 1000000)); "
+        f"set -e; mkdir -p {aside}; cd {place}; f={shlex.quote(f'./{name}')}; "
+        '[ -s "$f" ] || { echo 0 0; exit 0; }; '
+        f'n=$(wc -c < "$f"); ppm={damage.position_ppm}; {locate}; '
         f'cp "$f" {aside}/before; {change}; '
+        'sync "$f" 2>/dev/null || true; '  # a power loss must not undo the damage
         f'cp "$f" {aside}/after; printf %s "$f" > {aside}/name; '
         f"m=$(wc -c < {aside}/after); "
         f"changed=$( (cmp -l {aside}/before {aside}/after 2>/dev/null || true) | wc -l); "
-        "echo $((changed + n - m))"
+        'echo "$at" $((changed + n - m))'
     )
 
 
 def mend(remote: Remote, folder: str) -> None:
-    """Undo ``damage`` for a node that is down. Raises RemoteError."""
+    """Undo ``corrupt`` or ``wipe`` for a node that is down. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
     checked(
         remote,

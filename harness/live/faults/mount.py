@@ -24,6 +24,7 @@ A single thread serves all FUSE requests, so this process would deadlock if it o
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import shutil
 import signal
@@ -42,7 +43,7 @@ import msgspec
 from harness.live.faults.disk_errors import FaultyDisk
 from harness.live.faults.disk_events import DiskEventWriter
 from harness.live.faults.intercept import REQUEST
-from harness.live.faults.unsynced import PAGE, Disk, Lost, pages_of
+from harness.live.faults.unsynced import NO_ATIME, PAGE, Disk, Lost, pages_of
 from harness.planning.random_streams import Streams
 from nemeses.fault import DISK_ERROR, RENAME
 from nemeses.port import DiskTrouble
@@ -54,6 +55,7 @@ BUSY_S = 20.0
 PINNED_S = 2.0
 """how long after an unmount the server waits for the kernel to end its session"""
 FALLOC_FL_KEEP_SIZE = 1
+UTIME_NOW, UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 STATS = (
     "st_atime",
     "st_ctime",
@@ -150,7 +152,11 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return self._disk.open(path, flags)
 
     def read(self, _path: str, size: int, offset: int, fh: int) -> bytes:
-        return os.pread(fh, size, offset)
+        fcntl.fcntl(fh, fcntl.F_SETFL, 0)
+        try:
+            return os.pread(fh, size, offset)
+        finally:
+            fcntl.fcntl(fh, fcntl.F_SETFL, NO_ATIME)
 
     def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
         self._note_write()
@@ -269,10 +275,11 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return 0
 
     def utimens(self, path: str, times: tuple[int, int] | None = None) -> int:
-        if times is None:
-            os.utime(self._disk.at(path), follow_symlinks=False)
-        else:
-            os.utime(self._disk.at(path), ns=times, follow_symlinks=False)
+        found, now = os.lstat(self._disk.at(path)), time.time_ns()
+        accessed, changed = times or (UTIME_NOW, UTIME_NOW)
+        accessed = {UTIME_NOW: now, UTIME_OMIT: found.st_atime_ns}.get(accessed, accessed)
+        changed = {UTIME_NOW: now, UTIME_OMIT: found.st_mtime_ns}.get(changed, changed)
+        os.utime(self._disk.at(path), ns=(accessed, changed), follow_symlinks=False)
         return 0
 
 

@@ -38,6 +38,8 @@ import msgspec
 PAGE, BLOCK = 4096, 512
 CHUNK = 1 << 20
 SYNCHRONOUS = getattr(os, "O_SYNC", 0) | getattr(os, "O_DSYNC", 0)  # Windows imports this module too
+NO_ATIME = getattr(os, "O_NOATIME", 0)
+"""Only the node's own reads may change a file's access time, because file_reads.py looks at it."""
 HIDDEN = ".fuse_hidden"
 """how libfuse names a file that is open and has no other name any more"""
 
@@ -163,7 +165,7 @@ class Disk:
             flags += os.O_RDWR - os.O_WRONLY  # read access is needed to back up overwritten pages
         fd = os.open(
             self.at(path),
-            flags & ~(os.O_APPEND | os.O_TRUNC | SYNCHRONOUS | os.O_DIRECT) | os.O_CLOEXEC,
+            flags & ~(os.O_APPEND | os.O_TRUNC | SYNCHRONOUS | os.O_DIRECT) | os.O_CLOEXEC | NO_ATIME,
             mode,
         )
         inode = os.fstat(fd).st_ino
@@ -473,7 +475,7 @@ def _data(fd: int, start: int, end: int) -> int:
 
 def _lose(path: str, file: Unsynced, draws: Draws | None, lost: Lost) -> None:
     """Discard a file's unsynced changes: completely or, if ``draws`` decide so, partially (a torn write)."""
-    fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+    fd = os.open(path, os.O_RDWR | os.O_CLOEXEC | NO_ATIME)
     try:
         now = _size(fd)
         tear = draws if draws is not None and file.writes and draws.between(0, 1) == 1 else None

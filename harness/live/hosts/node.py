@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 from harness.live.errors import OutOfReachError, StartError
-from harness.live.faults import disk, power, resources
+from harness.live.faults import power, resources
 from harness.live.hosts.feed import Feed, NodeExit
 from harness.live.hosts.host import Machine, Process
 from harness.live.hosts.tunnel import tunnel
@@ -20,7 +20,6 @@ from harness.live.members.program import Program
 from harness.live.members.runner import Runner
 from harness.live.remote.port import Channel, RemoteError
 from harness.planning.random_streams import Stream
-from nemeses.port import Damage
 
 T = TypeVar("T")
 
@@ -155,14 +154,8 @@ class HostRunner(Runner):
         seed = draws.bits()
         return await self._on_host(power.lose_power, self._data, self.machine.packages, seed) or 0
 
-    async def damage(self, damage: Damage) -> int:
-        return await self._on_host(disk.damage, self._data, damage) or 0
-
-    async def mend(self) -> None:
-        await self._on_host(disk.mend, self._data)
-
-    async def keep(self) -> None:
-        await self._on_host(disk.forget, self._data)
+    async def on_data(self, act: Callable[..., T], *arguments: Any) -> T | None:
+        return await self._on_host(act, self._data, *arguments)
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         if self.up and self.process is not None:

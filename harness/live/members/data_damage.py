@@ -7,12 +7,10 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, closing
 from typing import Any, TypeVar
 
-from harness.live.faults import disk
 from harness.live.members.runner import Runner
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import Remote
 from harness.planning.random_streams import Stream
-from nemeses.port import Damage
 from nodes.power import lose_power
 
 T = TypeVar("T")
@@ -21,17 +19,13 @@ T = TypeVar("T")
 class LocalRunner(Runner):
     """What the runners of processes and containers share: the node's data folder is on this machine."""
 
+    has_local_data = True
+
     async def lose_power(self, draws: Stream) -> int:
         return await asyncio.to_thread(lose_power, self.folder / "data", draws)
 
-    async def damage(self, damage: Damage) -> int:
-        return await asyncio.to_thread(self._on_disk, disk.damage, damage)
-
-    async def mend(self) -> None:
-        await asyncio.to_thread(self._on_disk, disk.mend)
-
-    async def keep(self) -> None:
-        await asyncio.to_thread(self._on_disk, disk.forget)
+    async def on_data(self, act: Callable[..., T], *arguments: Any) -> T:
+        return await asyncio.to_thread(self._on_disk, act, *arguments)
 
     def _on_disk(self, act: Callable[..., T], *arguments: Any) -> T:
         with self._shell() as remote:

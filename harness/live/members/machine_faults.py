@@ -12,7 +12,7 @@ import msgspec
 
 from harness.live.members.member import Member
 from harness.live.members.throttle import FULL_PERCENT, Throttle
-from nemeses.port import Damage, DiskTrouble, NodeState
+from nemeses.port import Damage, DamagedFile, DiskTrouble, NodeState
 from nemeses.types.disk import FULL, FULL_COW, LOST
 from workloads.port import CallTimeoutError
 
@@ -85,9 +85,11 @@ class Machine:
     def starting(self) -> None:
         self._reading = DiskReading()
         self._shown = ""
+        self._member.runner.damager.starting()
 
     async def started(self) -> None:
         """Reapply the active disk and memory faults after the node has restarted."""
+        self._member.runner.damager.started()
         await self._member.runner.set_serving(is_serving=self._member.initialised)
         if self._trouble != DiskTrouble():
             await self._send_disk_fault()
@@ -106,6 +108,7 @@ class Machine:
         self._reading.refuses, self._reading.delay_us = self._trouble.refuses, self._trouble.delay_us
 
     async def close(self) -> None:
+        self._member.runner.damager.close()
         await self._throttle.set(FULL_PERCENT)
         if (clock := self._member.runner.fake_clock) is not None:
             clock.close()
@@ -135,6 +138,22 @@ class Machine:
         before = self._reading
         await self.read()
         return None if self._reading is before else self._reading.syncs
+
+    async def begin_trial(self, damage: Damage) -> bool:
+        member, runner = self._member, self._member.runner
+        async with member.changing:
+            if not (member.up and await runner.on_data(runner.damager.needs_trial, damage)):
+                return False
+            await member.kill()
+            await runner.on_data(runner.damager.begin_trial, damage)
+            return True
+
+    async def damaged_file(self) -> DamagedFile | None:
+        runner = self._member.runner
+        async with self._member.changing:
+            if runner.damager.damaged is not None:
+                await runner.on_data(runner.damager.observe)
+            return runner.damager.damaged
 
     async def damage(self, damage: Damage) -> int:
         member = self._member

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any, TypeVar
 
 from harness.errors import UsageError
+from harness.live.faults import disk
+from harness.live.faults.damager import Damager
 from harness.live.faults.faketime import FakeClock
 from harness.live.members.footprint import Footprint
 from harness.live.members.listener import Listener
@@ -15,6 +19,7 @@ from harness.live.node_logs import Sizes
 from harness.planning.random_streams import Stream
 from nemeses.port import Damage, DiskTrouble, NodeState
 
+T = TypeVar("T")
 GRACE_S = 10.0
 """how long a process may take to exit after SIGTERM; the same as Docker's default"""
 
@@ -31,6 +36,8 @@ class Runner(ABC):
     """set by the ``Member``"""
     writes_log = False
     """whether the log file grows as the node writes"""
+    has_local_data = False
+    """whether the data directory is on this machine"""
 
     def __init__(
         self, name: str, folder: Path, program: Program, fake_clock: FakeClock | None = None
@@ -45,6 +52,7 @@ class Runner(ABC):
         """whether the node has outlived the process that launched it. Its own exit status cannot be known then"""
         self.log_sizes: Sizes = []
         self.footprint = Footprint(folder)
+        self.damager = Damager(is_local=self.has_local_data)
         self._ended = asyncio.Event()
 
     def describe_exit(self) -> str:
@@ -146,13 +154,17 @@ class Runner(ABC):
         """Discard unsynced data of the stopped node, as a power loss would. Return the number of bytes lost."""
 
     @abstractmethod
+    async def on_data(self, act: Callable[..., T], *arguments: Any) -> T | None:
+        """Call ``act(shell, data directory, *arguments)`` in a thread. Return None if the machine is out of reach."""
+
     async def damage(self, damage: Damage) -> int:
         """Corrupt or wipe the stopped node's data. Return the number of bytes changed."""
+        return await self.on_data(self.damager.damage, damage) or 0
 
-    @abstractmethod
     async def mend(self) -> None:
         """Undo the damage to a node that is down. Data that have changed since the damage stay as they are."""
+        await self.on_data(self.damager.mend)
 
-    @abstractmethod
     async def keep(self) -> None:
         """Make the damage permanent by deleting the backup."""
+        await self.on_data(disk.forget)

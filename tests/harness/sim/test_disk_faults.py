@@ -174,3 +174,15 @@ def test_out_of_memory_a_node_is_killed():
 
     stage.play(scene)
     assert stage.of("killed", "n0")[0][3] == {"why": "out of memory"}
+
+
+@pytest.mark.parametrize(
+    ("choice", "changed"),
+    [({}, ["wal"]), ({"file": "v*"}, ["vote"]), ({"file_ppm": 0}, ["vote"]), ({"file": "gone"}, [])],
+)
+def test_a_schedule_can_choose_the_damaged_file(choice, changed):
+    files = SimFiles()
+    files.append("wal", bytes(20))
+    files.append("vote", bytes(10))
+    files.damage(Damage("bit-flip", **choice))
+    assert [name for name in files.list() if any(files.read(name))] == changed

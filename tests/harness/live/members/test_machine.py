@@ -12,6 +12,7 @@ import pytest
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.live.faults import clock_shim, disk, faketime
+from harness.live.faults.damager import Damager
 from harness.live.remote.local import LocalRemote
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
@@ -28,7 +29,7 @@ def test_lost_snapshots_leave_the_log_and_can_be_restored(tmp_path: Path) -> Non
     for name in names:
         (folder / name).write_bytes(bytes(100))
     try:
-        assert disk.damage(remote, str(folder), Damage("lost-snapshots")) == 200
+        assert disk.wipe(remote, str(folder), Damage("lost-snapshots")) == 200
         assert [path.name for path in folder.iterdir()] == ["wal.1"]
         disk.mend(remote, str(folder))
         assert {path.name for path in folder.iterdir()} == names
@@ -45,14 +46,15 @@ def test_damage_on_a_machine_is_what_it_says(tmp_path: Path, how: str, changed: 
     big.write_bytes(before)
     (folder / "small").write_bytes(bytes(1_000))
     (folder / "big.synced").write_bytes(bytes(9_000))
+    damager = Damager(is_local=False)
     try:
-        assert disk.damage(remote, str(folder), Damage(how, 500_000)) == changed
+        assert damager.damage(remote, str(folder), Damage(how, 500_000)) == changed
         after = big.read_bytes()
         same = sum(map(int.__eq__, before, after))
         assert same == len(before) - changed
         disk.mend(remote, str(folder))
         assert big.read_bytes() == before
-        disk.damage(remote, str(folder), Damage(how, 500_000))
+        damager.damage(remote, str(folder), Damage(how, 500_000))
         with big.open("ab") as file:
             file.write(b"more")
         disk.mend(remote, str(folder))
@@ -69,7 +71,7 @@ def test_a_lost_disk_is_put_back_for_a_node_that_refuses_an_empty_one(tmp_path: 
     (folder / "wal").write_bytes(bytes(1_000))
     (folder / "wal.synced").write_bytes(bytes(8))
     try:
-        assert disk.damage(remote, str(folder), Damage("lost")) == 3_500
+        assert disk.wipe(remote, str(folder), Damage("lost")) == 3_500
         assert not list(folder.iterdir())
         (folder / "settings").write_text("written before each start")
         disk.mend(remote, str(folder))
