@@ -9,15 +9,15 @@ suspicious without failing adds it to its result:
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import msgspec
 
 from checkers.declarations import Topic
 from checkers.labels import label
-from checkers.registry import BUILT_IN
-from checkers.result import NOT_CHECKED, Result, Tolerated
+from checkers.registry import BUILT_IN, checker_of
+from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Tolerated
 
 _INTERNALS = ("checkers.liveness.", "checkers.runs.", "checkers.replicas.", "checkers.byzantine.")
 _ABOUT_RESPONSES = frozenset({"assertions", "convergence", "crdt"})
@@ -49,6 +49,17 @@ def was_idle(result: Result) -> bool:
 def unchecked(results: Iterable[Result]) -> list[str]:
     """Return the labels of the checkers that had nothing to check. A summary already says if there were no faults."""
     return [label(r.checker) for r in results if was_idle(r) and _SUBJECTS.get(r.checker) != "faults"]
+
+
+def remarked(results: Sequence[Result]) -> list[Result]:
+    """Return the results whose ``why`` qualifies a valid verdict, except those about the run itself."""
+    guarantees = "\n".join(held(results).values()).lower()
+    return [
+        result
+        for result in results
+        if result.why.lower() not in guarantees and result.reason not in (NOT_CHECKED, SHORT_FAULTS)
+        if checker_of(result).topic is not Topic.RUN
+    ]
 
 
 def held(results: Iterable[Result]) -> dict[str, str]:
@@ -98,13 +109,19 @@ def tolerated_line(tolerated: Tolerated, remedy: str, where: str = "") -> str:
 
     ``remedy`` is a declaration or a setting. ``where`` follows the count, as in ``" in 3 runs"``.
     """
+    return "; ".join(filter(None, (f"tolerated: {tolerated.what}{extent(tolerated, where)}", advice(remedy))))
+
+
+def extent(tolerated: Tolerated, where: str = "") -> str:
+    """Return what follows the description of a tolerated thing: how often it occurred, and an example."""
     times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
-    parts = [f"tolerated: {tolerated.what} ({times}{where})"]
-    if tolerated.example:
-        parts.append(tolerated.example)
-    if remedy:
-        parts.append(f"to make this a failure, {'pass' if remedy.startswith('--') else 'set'} {remedy}")
-    return "; ".join(parts)
+    example = f"; {tolerated.example}" if tolerated.example else ""
+    return f" ({times}{where}){example}"
+
+
+def advice(remedy: str) -> str:
+    """Return the clause that recommends a declaration or a setting; "" if there is none."""
+    return remedy and f"to make this a failure, {'pass' if remedy.startswith('--') else 'set'} {remedy}"
 
 
 def tolerated_lines(results: Iterable[Result], *, is_run: bool = True) -> list[str]:

@@ -14,6 +14,8 @@ import msgspec
 MINUTES, SEED, REQUIRE_TESTED = "--minutes", "--seed", "--require-tested"
 MORE_TIME = f"allow more {MINUTES}"
 LESS_LOAD = "run the gate on a less busy machine"
+WEAKLY = " on weak evidence"
+"""follows the word for a pass that is weak"""
 
 
 class Effect(StrEnum):
@@ -58,6 +60,7 @@ class Kind(StrEnum):
     UNKNOWN_RUNS = "unknown-runs"
     STARVED = "starved"
     FAULTS_INEFFECTIVE = "faults-ineffective"
+    FAULTS_UNCREDITED = "faults-uncredited"
     CHECKER_WARNING = "checker-warning"
     CHECKER_REMARK = "checker-remark"
     NOT_CHECKED = "not-checked"
@@ -79,6 +82,8 @@ class Rule(NamedTuple):
     """the flag that a suggested command raises, if it is ``MINUTES``, and otherwise omits"""
     label: str = "warning"
     """what its line begins with in the output of a test, a campaign or a hunt"""
+    is_routine: bool = False
+    """whether it is so common that the console leaves its remedy to ``--verbose``"""
 
 
 RULES = {
@@ -105,7 +110,9 @@ RULES = {
     ),
     Kind.NOT_EXERCISED: Rule(Effect.WEAK, "The runs were not seen to reach the change."),
     Kind.NOT_SEPARATED: Rule(Effect.WEAK, "The base used a part of the change."),
-    Kind.NOT_COMPARED: Rule(Effect.WEAK, "The base lacks the system, or fails without faults."),
+    Kind.NOT_COMPARED: Rule(
+        Effect.WEAK, "The base lacks the system, fails without faults, or cannot be run apart."
+    ),
     Kind.CHECKS_CHANGED: Rule(
         Effect.WEAK, "The change edits a real system's test, or the base's checks do not fit it."
     ),
@@ -119,8 +126,9 @@ RULES = {
     Kind.UNKNOWN_RUNS: Rule(Effect.WARNING, "Some short runs were unknown."),
     Kind.STARVED: Rule(Effect.WARNING, "A run lacked CPU time."),
     Kind.FAULTS_INEFFECTIVE: Rule(
-        Effect.WARNING, "Faults were late, too short or not felt, or missed their target."
+        Effect.WARNING, "Faults were late, too short or not felt, or missed their target.", is_routine=True
     ),
+    Kind.FAULTS_UNCREDITED: Rule(Effect.WARNING, "An expected failure was not shown to need its faults."),
     Kind.CHECKER_WARNING: Rule(Effect.WARNING, "A checker found that runs tested little."),
     Kind.CHECKER_REMARK: Rule(Effect.WARNING, "A checker qualified its valid verdict.", label="note"),
     Kind.NOT_CHECKED: Rule(Effect.WARNING, "A guarantee was not checked in a run.", label="not checked"),
@@ -128,7 +136,9 @@ RULES = {
         Effect.WARNING, "A guarantee was checked in none of the runs.", label="not checked in any run"
     ),
     Kind.EXCUSED: Rule(Effect.WARNING, "A checker exempted a part of a run.", label="excused"),
-    Kind.TOLERATED: Rule(Effect.WARNING, "The promises allow something suspicious.", label="tolerated"),
+    Kind.TOLERATED: Rule(
+        Effect.WARNING, "The promises allow something suspicious.", label="tolerated", is_routine=True
+    ),
     Kind.NOTHING_TO_CHECK: Rule(
         Effect.NOTE, "A checker of nodes or timing had nothing to check.", label="not checked in any run"
     ),
@@ -184,14 +194,24 @@ class Limitation(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def brief(self) -> str:
-        """Its line on the console. Only what changes the verdict has room for its remedy there."""
-        is_decisive = self.effect in (Effect.WEAK, Effect.INCONCLUSIVE)
-        return self.line if is_decisive else f"{self.rule.label}: {self.subject}"
+        """Its line on the console."""
+        shown = Limitation(self.kind, self.subject) if self.rule.is_routine else self
+        return msgspec.structs.replace(shown, extent="").line
 
 
 def having(limitations: Iterable[Limitation], *effects: Effect) -> list[Limitation]:
     """Return the limitations that have one of these effects, each once."""
     return list(dict.fromkeys(one for one in limitations if one.effect in effects))
+
+
+def rank(limitation: Limitation) -> int:
+    """Return the position of its kind in ``RULES``."""
+    return list(RULES).index(limitation.kind)
+
+
+def full_lines(limitations: Iterable[Limitation]) -> list[str]:
+    """Return the lines for a report or verbose output. Details are indented."""
+    return [line for one in limitations for line in (one.line, *(f"  {detail}" for detail in one.details))]
 
 
 def brief_lines(limitations: Iterable[Limitation]) -> list[str]:

@@ -288,7 +288,6 @@ def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: in
 
 def _of_hunt(result: HuntResult) -> Outcome:
     """Describe the failure that a hunt found, or else all its runs. Raises an error if they could not be executed."""
-    from harness.campaigns.workload_totals import caveat_lines  # noqa: PLC0415
     from harness.hunting.display import lines, verdict_lines  # noqa: PLC0415
 
     if result.interrupted:
@@ -309,7 +308,7 @@ def _of_hunt(result: HuntResult) -> Outcome:
     verdict = verdicts.get(code, "unknown")
     summary = lines(entries, result.tried)
     if (test := _test()) is not None:
-        caveats = caveat_lines(result.tried.by_workload, is_hunt=True)
+        caveats = [one.line for one in result.judgement.limitations]
         test.hunts.append([*verdict_lines(entries, result.tried, together=True), *caveats])
     outcome = Outcome(
         verdict, [], None, lambda: summary, lambda: campaign_report(result.directory), result.runs

@@ -208,11 +208,13 @@ def passed(request: PullRequest, sections: list[Any], clone: Path) -> tuple[Resu
     warnings = findings(sections, "warning")
     is_weak = any(section["answer"].get("weak") for section in sections)
     places = [place for one in warnings for place in one["places"] if is_harmful(place, request, clone)]
-    remarks = f"{'weak' if is_weak else 'not weak'}; warnings: {len(warnings)}"
+    limitations = (one for section in sections for one in section["answer"].get("limitations", ()))
+    warned = len(warnings) + sum(one["effect"] == "warning" for one in limitations)
+    remarks = f"{'weak' if is_weak else 'not weak'}; warnings: {warned}"
     if request.functions:
         lines = ", ".join(f"{place['file']}:{place['first']}" for place in places)
         remarks += f"; in a harmful function: {lines or 'none'}"
-    return Result("passed", is_weak=is_weak, warnings=len(warnings), warns_at_harm=bool(places)), remarks
+    return Result("passed", is_weak=is_weak, warnings=warned, warns_at_harm=bool(places)), remarks
 
 
 def is_harmful(place: dict[str, Any], request: PullRequest, clone: Path) -> bool:

@@ -53,6 +53,7 @@ class Invariants(Stepwise):
                 + (f": {why}" if why else ""),
                 node=event.node,
                 invariant=name,
+                **({"raised": raised} if (raised := event.data.get("raised")) else {}),
             )
 
     def result(self) -> Result:

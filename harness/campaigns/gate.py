@@ -15,6 +15,7 @@ from harness.campaigns.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
+from harness.limitations import Effect, Limitation, having
 from splitbrain_loader.renamed import RenamedKeywords
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
@@ -73,10 +74,15 @@ class Judgement(msgspec.Struct):
     """for each line, the exit code that its criterion alone would cause"""
     runs: list[list[str]] = []
     """for each line, the directories of the runs that broke its criterion"""
+    limitations: list[Limitation] = []
 
     @property
     def conclusion(self) -> Conclusion:
         return conclude(self.code, self.lines, self.codes, self.runs)
+
+    @property
+    def is_weak(self) -> bool:
+        return self.passed and bool(having(self.limitations, Effect.WEAK))
 
 
 def judge(
@@ -86,7 +92,7 @@ def judge(
     missing: int,
     known: Sequence[Recurrence] = (),
     short: ShortRuns | None = None,
-    unconfirmed: Sequence[str] = (),
+    limitations: Sequence[Limitation] = (),
     *,
     is_partial: bool = False,
 ) -> Judgement:
@@ -94,7 +100,7 @@ def judge(
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
     known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
-    hunt's short runs, and ``unconfirmed`` the failures of its preparation that no run confirmed or cleared.
+    hunt's short runs. Each of the ``limitations`` that is inconclusive becomes a criterion that is not met.
     ``is_partial`` says that only some of the campaign's groups were selected.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
@@ -157,13 +163,13 @@ def judge(
         demand(others <= gate.invalid, "other failures beside known ones", text, INVALID)
     for hunt in hunts(entries):
         demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
-    for failure in unconfirmed:
-        demand(False, "failures during preparation", f"unconfirmed failure: {failure}", UNKNOWN)
+    for limitation in having(limitations, Effect.INCONCLUSIVE):
+        demand(False, "failures during preparation", limitation.line, UNKNOWN)
     if not (entries or any_short):
         demand(False, "something ran", "no runs were executed", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
-    return Judgement(code == OK, lines, code, names, codes, blamed)
+    return Judgement(code == OK, lines, code, names, codes, blamed, list(limitations))
 
 
 def _check_verdicts(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:

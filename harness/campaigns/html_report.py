@@ -12,18 +12,18 @@ from urllib.parse import quote
 
 import msgspec
 
-from harness.campaigns import histograms
+from harness.campaigns import caveats, histograms
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.expected_bugs import Hunt
 from harness.campaigns.fault_table import default_table, fault_table
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
-from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures, warnings
+from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures
 from harness.campaigns.runner import State
 from harness.campaigns.tally import LABELS, Tally
-from harness.campaigns.workload_totals import caveat_lines
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
+from harness.limitations import WEAKLY, Effect, having
 from harness.report import assets, run_report
 from harness.storage.logs import read_templates
 from harness.storage.shrunk import FOLDER, SECOND
@@ -89,6 +89,7 @@ def campaign_report(folder: Path) -> Path:
     short = tried.short if tried else None
     long = [run for run in runs if short is None or run.group != SHORT]
     workloads = tried.by_workload if tried and tried.by_workload else by_workload(long)
+    limitations = caveats.limitations(runs, tried)
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
@@ -105,7 +106,10 @@ def campaign_report(folder: Path) -> Path:
         minimized=_minimized(runs, folder),
         short=short,
         workloads=workloads,
-        caveats=[*caveat_lines(workloads, is_hunt=tried is not None), *warnings(long)],
+        limitations=[
+            one for one in limitations if one.effect is not Effect.INCONCLUSIVE
+        ],  # those are criteria
+        weakly=WEAKLY if conclusion.verdict == "valid" and having(limitations, Effect.WEAK) else "",
         code=tried.code if tried else None,
         failures=_failures(runs, folder, short.failures if short is not None else {}),
         known=[(one.line, _link(folder, one.folder)) for one in state.known],
@@ -254,11 +258,10 @@ def _coverage(tried: Tried) -> dict[str, Any]:
         *([f"short runs {short.points_summary}"] if short and short.points_summary else []),
         *([f"sweeps {points.summary}"] if points else []),
     )
-    limits = [limit.summary for limit in (tried.first_pass, tried.starvation) if limit]
     return {
         "workloads": workloads,
         "shapes": shapes,
-        "done": " ".join(f"{text[0].upper()}{text[1:]}." for text in (prose.listing(done), *limits)),
+        "done": f"{prose.listing(done)}.",
         "unreached": tried.unreached,
     }
 

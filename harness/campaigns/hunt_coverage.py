@@ -8,6 +8,7 @@ import msgspec
 
 from harness.campaigns.starvation import Starvation
 from harness.campaigns.workload_totals import WorkloadTotals, add_totals
+from harness.limitations import Limitation
 from nemeses.phrases import count
 
 SHORT = "short"
@@ -172,7 +173,7 @@ class Tried(msgspec.Struct, kw_only=True):
 
     ``workloads`` counts the runs with a verdict, per workload.
     ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
-    ``unreached`` describes what was never tested: one line for workloads and one per fault family.
+    ``limitations`` has the workloads and faults that were never tested, and ``unreached`` the text of its notes.
     ``dropped`` has the reason for each fault family under which the system did not start.
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
     ``unconfirmed`` describes the failures during preparation or CPU starvation that no run confirmed or cleared.
@@ -193,6 +194,7 @@ class Tried(msgspec.Struct, kw_only=True):
     by_workload: dict[str, WorkloadTotals] = {}
     first_pass: FirstPass | None = None
     starvation: Starvation | None = None
+    limitations: list[Limitation] = []
 
 
 def ranges(lines: list[int]) -> str:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from textwrap import shorten
 from typing import Any, ClassVar, Literal
 
 import msgspec
 
 from checkers.result import Result, Verdict
-from checkers.runs.antithesis import never_held
 from harness.campaigns.tally import Standing, Tally
 from harness.campaigns.workload_totals import Scope, WorkloadTotals
 from harness.diagnosis.identity import Identity
@@ -265,50 +264,6 @@ def by_workload(entries: Iterable[Entry]) -> dict[str, WorkloadTotals]:
         run = WorkloadTotals.of_run(entry.operations, entry.ok, covered, is_valid=entry.verdict == "valid")
         totals.setdefault(entry.workload, WorkloadTotals()).add(run)
     return totals
-
-
-def warnings(entries: Iterable[Entry]) -> list[str]:
-    """Summarize the warnings from valid runs, with one line for each reason; late faults; and what held in no run."""
-    kinds: dict[str, list[Entry]] = {}
-    held: dict[str, bool] = {}
-    late: list[float] = []
-    entries = list(entries)
-    for entry in entries:
-        held |= {message: holds or held.get(message, False) for message, holds in entry.held.items()}
-        if entry.verdict == "valid" and entry.why:
-            kinds.setdefault(entry.reason, []).append(entry)
-        if entry.late_s is not None:
-            late.append(entry.late_s)
-    lines = [f"warning: {lack}; {remedy}" for lack, remedy in uncredited(entries)]
-    if late:
-        lines.append(
-            f"warning: in {count(len(late), 'run')}, faults were injected up to {max(late):.0f} s late"
-        )
-    for runs in kinds.values():
-        first = runs[0]
-        lines.append(
-            f"warning in {count(len(runs), 'valid run')} (first seen in {first.folder}): {first.why}"
-        )
-    if missed := never_held(held):
-        lines.append(f"warning: in all runs together, {missed}")
-    return lines
-
-
-def uncredited(entries: Sequence[Entry]) -> Iterator[tuple[str, str]]:
-    """Yield which expected failures were not shown to need their faults, each kind with its remedy."""
-    if runs := [entry for entry in entries if entry.needs_no_fault]:
-        lack = f"no fault is credited with {count(len(runs), 'expected failure')}"
-        yield (
-            f"{lack}: {runs[0].system} {runs[0].task} fails without faults too ({runs[0].folder}/{CONTROL})",
-            "choose a workload and settings that pass without faults, or remove the faults",
-        )
-    if runs := [entry for entry in entries if entry.has_open_cause]:
-        lack = f"no fault is credited with {count(len(runs), 'expected failure')}"
-        why_unknown = runs[0].control.why if runs[0].control else ""
-        yield (
-            f"{lack}: {runs[0].folder} had no verdict without its faults ({why_unknown})",
-            "repeat the campaign once that is corrected",
-        )
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:

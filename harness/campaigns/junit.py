@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from xml.sax.saxutils import escape, quoteattr
 
 from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import Entry, by_workload, warnings
-from harness.campaigns.workload_totals import caveat_lines
+from harness.campaigns.journal_entry import Entry
+from harness.errors import OK
 
 
 def _text(value: str) -> str:
@@ -49,9 +49,9 @@ def junit(name: str, entries: Sequence[Entry], judgement: Judgement) -> str:
             f'time="{entry.elapsed_s:.3f}"' + (f">{outcome}</testcase>" if outcome else "/>")
         )
     demands = _unique((f"{name}.gate", demand) for demand in judgement.names)
-    for line, (group, demand) in zip(judgement.lines, demands, strict=True):
+    for line, code, (group, demand) in zip(judgement.lines, judgement.codes, demands, strict=True):
         head = f"<testcase classname={quoteattr(group)} name={quoteattr(_text(demand))}"
-        failed = line.startswith("NOT MET")
+        failed = code != OK
         cases.append(
             f'{head} time="0"><failure type="gate" message={quoteattr(_text(line))}/></testcase>'
             if failed
@@ -62,9 +62,7 @@ def junit(name: str, entries: Sequence[Entry], judgement: Judgement) -> str:
     elapsed = sum(entry.elapsed_s for entry in entries)
     head = f'tests="{len(cases)}" failures="{failures}" errors="{errors}" time="{elapsed:.3f}"'
     body = "\n".join(cases)
-    is_hunt = any(entry.recipe for entry in entries)  # its entries are only some of its runs
-    caveats = "\n".join([*caveat_lines(by_workload(entries)), *warnings(entries)])
-    if caveats and not is_hunt:
+    if caveats := "\n".join(one.line for one in judgement.limitations):
         body += f"\n<system-out>{escape(_text(caveats))}</system-out>"
     return (
         '<?xml version="1.0" encoding="UTF-8"?>\n'

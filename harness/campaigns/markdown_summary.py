@@ -11,9 +11,10 @@ from urllib.parse import quote
 from harness.campaigns.conclusion import Conclusion
 from harness.campaigns.fault_table import Cell, fault_table
 from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures, warnings
+from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures
 from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.workload_totals import caveat_lines, workload_lines
+from harness.campaigns.workload_totals import workload_lines
+from harness.limitations import WEAKLY
 from splitbrain_io.printable import printable
 
 FAILURES_MAX = 20
@@ -136,10 +137,10 @@ def _item(line: str) -> str:
     return f"{'  ' if line.startswith(' ') else ''}- {escaped(line)}"
 
 
-def _scope(entries: Sequence[Entry]) -> list[str]:
-    """Return list items for what the runs checked, what they tolerated, and their warnings."""
-    totals = by_workload(entries)
-    return list(map(_item, (*workload_lines(totals), *caveat_lines(totals), *warnings(entries))))
+def _scope(entries: Sequence[Entry], judgement: Judgement) -> list[str]:
+    """Return list items for what the runs checked, and for what they lack."""
+    lacking = (one.line for one in judgement.limitations)
+    return list(map(_item, (*workload_lines(by_workload(entries)), *lacking)))
 
 
 def summary(
@@ -154,7 +155,7 @@ def summary(
     """Return the Markdown summary of a campaign. A hunt's ``overview`` also counts the runs that have no entry."""
     total = figures(entries)
     conclusion = judgement.conclusion
-    lines = [f"# {escaped(name)}: {conclusion.word}", ""]
+    lines = [f"# {escaped(name)}: {conclusion.word}{WEAKLY if judgement.is_weak else ''}", ""]
     if not judgement.passed:
         lines += [f"Not met: {escaped(conclusion.reason)}", ""]
     totals = [
@@ -176,7 +177,7 @@ def summary(
         "",
         *(["## Pass criteria", ""] if overview else []),
         *(f"- {escaped(line)}" for line in judgement.lines),
-        *([] if overview else _scope(entries)),
+        *([] if overview else _scope(entries, judgement)),
         "",
     ]
     if known:

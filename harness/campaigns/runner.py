@@ -16,6 +16,7 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
+from harness.campaigns import caveats
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.conclusion import StoredGate
 from harness.campaigns.expected_bugs import Hunt, hunts
@@ -567,7 +568,6 @@ class CampaignRunner:
         of_work = self._work.summary(runs, is_final=state == "finished")
         gate, tried, overview = of_work or Summary(self.campaign.gate)
         short = tried.short if tried else None
-        unconfirmed = tried.unconfirmed if tried else ()
         judgement = judge(
             gate,
             runs,
@@ -575,7 +575,7 @@ class CampaignRunner:
             0 if of_work else self._remaining(),  # a hunt may end at any time
             known,
             short,
-            unconfirmed,
+            caveats.limitations(runs, tried),
             is_partial=self._is_partial,
         )
         total = figures(runs, self.started)

@@ -6,12 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from checkers import labels, scope
+from checkers import scope
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Tolerated
-from nemeses.phrases import count
-
-LINES_MAX = 8
-"""how many kinds of tolerated things a summary describes in full"""
 
 
 class Scope(msgspec.Struct, omit_defaults=True):
@@ -119,29 +115,3 @@ def workload_lines(totals: Mapping[str, WorkloadTotals]) -> Iterator[str]:
     for guarantee in overall(totals).guarantees:
         names = (name for name, one in totals.items() if guarantee in one.guarantees)
         yield f"Guarantee in valid runs of {', '.join(names)}: {guarantee}"
-
-
-def caveat_lines(totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False) -> Iterator[str]:
-    """Yield what the runs tolerated, and what they did not test.
-
-    A hunt is made stricter with flags, and a campaign with a line in its file. A hunt mixes short and long faults on
-    purpose.
-    """
-    total = overall(totals)
-    if total.short_faults and not is_hunt:
-        yield (
-            f"service during faults was not tested in {count(total.short_faults, 'run')}: the faults were too short "
-            "for an outage to count; give one a length, as in `kill:one:30s`, or raise `interval` and `time_limit`"
-        )
-    yield from tolerated_lines(total, is_hunt=is_hunt)
-    if total.never_checked:
-        yield f"not checked in any run: {', '.join(map(labels.label, total.never_checked))}"
-
-
-def tolerated_lines(total: WorkloadTotals, *, is_hunt: bool) -> Iterator[str]:
-    """Yield a line for each kind of thing that the runs tolerated."""
-    remedy = scope.declaration if is_hunt else scope.setting
-    for one in total.tolerated[:LINES_MAX]:
-        yield scope.tolerated_line(one.tolerated, remedy(one.tolerated), f" in {count(one.runs, 'run')}")
-    if more := total.tolerated[LINES_MAX:]:
-        yield "also tolerated: " + ", ".join(f"{one.checker}:{one.tolerated.type}" for one in more)

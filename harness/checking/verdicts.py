@@ -6,10 +6,8 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 from checkers import exemptions, labels, scope
-from checkers.declarations import Topic
 from checkers.formatting import listing
-from checkers.registry import checker_of
-from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
+from checkers.result import Result, Verdict
 from splitbrain_io.console import say
 
 EXPLANATIONS_MAX = 5
@@ -70,25 +68,9 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
     """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
     if skipped := scope.unchecked(results):
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
-    yield from _notes(results, printed)
-
-
-def brief_caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
-    """Yield what weakens a valid verdict, without counts, remedies and the checks that do not apply to the run."""
-    if skipped := scope.unchecked(result for result in results if scope.is_about_responses(result.checker)):
-        yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
-    yield from _notes(results, printed)
-    yield from exemptions.summary(results)
-    yield from dict.fromkeys(f"tolerated: {one.what}" for result in results for one in result.tolerated)
-
-
-def _notes(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
-    above = "\n".join([*printed, *scope.held(results).values()]).lower()
-    for result in results:
-        # The summary already has the remarks on the run itself, such as that it had no faults.
-        is_about_run = checker_of(result).topic is Topic.RUN
-        is_known = is_about_run or result.why.lower() in above
-        if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
+    above = "\n".join(printed).lower()
+    for result in scope.remarked(results):
+        if result.why.lower() not in above:
             yield f"note: {labels.label(result.checker)}: {result.why}"
 
 

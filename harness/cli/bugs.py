@@ -21,7 +21,7 @@ from harness.checking.histories import load as load_history
 from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.cli.run import check_plan
-from harness.errors import UsageError, nearest
+from harness.errors import OK, UsageError, nearest
 from nemeses.phrases import count
 from nodes.description import System
 from nodes.systems import SYSTEMS
@@ -85,8 +85,8 @@ def bugs(
         rows += [_row(SYSTEMS[system], name, hunt, own, runner.folder) for hunt in hunts(own)]
     for line in columns([HEAD, *rows]):
         say(line)
-    for line in judgement.lines:
-        if line.startswith("NOT"):
+    for line, code in zip(judgement.lines, judgement.codes, strict=True):
+        if code != OK:
             say(line, "red")
     return judgement.code
 

@@ -1,17 +1,15 @@
-"""Prints the results of a campaign or a hunt: one proof for each kind of failure, and what limits a pass."""
+"""Prints the results of a campaign or a hunt: one proof for each kind of failure, and the next command."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from checkers import labels, scope
 from harness.campaigns.display import surprising
-from harness.campaigns.journal_entry import Entry, warnings
+from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import State
 from harness.campaigns.shrink_failures import Minimized
-from harness.campaigns.workload_totals import WorkloadTotals, overall
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
 from harness.diagnosis.brief import Room
@@ -21,7 +19,6 @@ from harness.running.replay import load_spec
 from harness.shrinking.search import shrunk_directory
 from harness.storage.run_ids import run_id
 from harness.storage.shrunk import SECOND
-from nemeses.phrases import count
 from splitbrain_io.console import detail, say, say_error
 
 ROOM = Room(lines=9, words=105)
@@ -99,20 +96,6 @@ def say_refused(state: State, source: Path | str) -> None:
         where = f"{first.group}, seed {first.seed}".removeprefix(", ")
         others = f", and {len(not_started) - 1} more" if len(not_started) > 1 else ""
         say_error(one_line(f"{source}: {where}: {first.why}{others}"))
-
-
-def caveats(
-    runs: Sequence[Entry], totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False
-) -> Iterator[str]:
-    """Yield a line for each thing that weakens a pass. A hunt mixes short and long faults on purpose."""
-    total = overall(totals)
-    if total.short_faults and not is_hunt:
-        untested = count(total.short_faults, "run")
-        yield f"warning: in {untested}, every fault was too short to check availability during it"
-    yield from warnings(runs)
-    if unchecked := [labels.label(name) for name in total.never_checked if scope.is_about_responses(name)]:
-        yield f"not checked in any run: {', '.join(unchecked)}"
-    yield from dict.fromkeys(f"tolerated: {one.tolerated.what}" for one in total.tolerated)
 
 
 def next_command(state: State, directory: Path, failures: Sequence[Minimized]) -> str:

@@ -168,8 +168,7 @@ def gate(
         )
     limits = listed_names("--workload", workload), listed_names("--nemesis", nemesis)
     outputs = [path.resolve() for path in (store, junit, summary) if path]
-    fault_runs = 1 if min_fault_runs is None else min_fault_runs
-    choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, fault_runs)
+    choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, min_fault_runs)
     with _progress("reading the change") as note:
         scope = scope_of(base, specs, build, choices, outputs, note)
     remote = _remote(dask, jobs, scope, outputs)
@@ -205,7 +204,9 @@ def gate(
     budget = minutes or PROTOCOL_MINUTES
     decision.minutes = max([budget, *(subject.seconds / 60 for subject in scope.subjects)])
     runs = PROTOCOL_RUNS if min_runs is None else min_runs
-    floor = Floor(runs, budget_s=60 * budget, is_required=budget >= PROTOCOL_MINUTES)
+    floor = Floor(
+        runs, budget_s=60 * budget, requires_runs=min_runs is not None or budget >= PROTOCOL_MINUTES
+    )
     with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:
         asking = Gate(
             scope.change,

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.shrink_failures import Minimized, OnProgress
 from harness.cli.campaign_output import (
-    caveats,
     next_command,
     say_failure,
     say_known,
@@ -43,6 +42,7 @@ from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, near
 from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
 from harness.hunting.scheduler import Bounds, Scheduler
+from harness.limitations import WEAKLY, Kind, Limitation, brief_lines
 from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
@@ -133,6 +133,13 @@ def _command(request: HuntRequest, fields: Fields) -> str:
     return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
+def _is_shown(limitation: Limitation, *, has_failed: bool) -> bool:
+    """Return whether a limitation gets a line above the result, which itself mentions an unfinished first pass."""
+    if has_failed:  # what was left untested says nothing about a failure
+        return limitation.kind in (Kind.UNCONFIRMED, Kind.STARVED)
+    return limitation.kind is not Kind.UNTRIED
+
+
 def _say_result(result: HuntResult) -> None:
     """Write the hunt's report, and print its caveats and its result."""
     runs = result.state.runs
@@ -142,18 +149,20 @@ def _say_result(result: HuntResult) -> None:
     if is_verbose():
         say_lines(display.lines(runs, replace(tried, first_pass=None)))  # the result has that
     else:
-        say_lines(display.doubts(tried), "yellow")
-        if code != INVALID:  # what was left untested says nothing about a failure
-            say_lines(display.gaps(tried), "yellow")
-            say_lines(caveats(runs, tried.by_workload, is_hunt=True), "yellow")
+        shown = [one for one in result.judgement.limitations if _is_shown(one, has_failed=code == INVALID)]
+        say_lines(brief_lines(shown), "yellow")
+        if code != INVALID:
             say(f"coverage: {display.coverage(tried)}")
     say_known(result.state, result.directory)
     say_unexplained(result.state, result.directory)
     say_refused(result.state, "hunt")
     outcome = outcome_line(code, unconfirmed=bool(tried.unconfirmed))
+    if result.judgement.is_weak:
+        outcome += f",{WEAKLY}"
     outcome += f" ({display.totals(runs, tried.short)})"
-    if tried.first_pass is not None:
-        outcome = f"{outcome}, but {tried.first_pass.summary}"
+    outcome += "".join(
+        f", but {one.text}" for one in result.judgement.limitations if one.kind is Kind.UNTRIED
+    )
     if result.interrupted:
         outcome = f"interrupted; {outcome}"
     say(outcome, STYLES[result.judgement.conclusion.verdict])

@@ -18,14 +18,13 @@ from harness.campaigns.display import COLOURS, CampaignProgress, show_results, s
 from harness.campaigns.fault_table import fault_table
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import Figures, by_workload, warnings
+from harness.campaigns.journal_entry import Figures, by_workload
 from harness.campaigns.known_failures import first_of_each_kind, of_systems, remember, tries
 from harness.campaigns.markdown_summary import bite_text, relocated
 from harness.campaigns.runner import CampaignRunner, State
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
-from harness.campaigns.workload_totals import caveat_lines, workload_lines
+from harness.campaigns.workload_totals import workload_lines
 from harness.cli.campaign_output import (
-    caveats,
     next_command,
     say_failure,
     say_known,
@@ -51,6 +50,7 @@ from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
 from harness.errors import INVALID, UsageError, as_usage_error
+from harness.limitations import WEAKLY, brief_lines, full_lines
 from harness.planning.flags import Argument, arguments, command_line
 from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
@@ -194,11 +194,11 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
         _say_details(state, judgement)
     else:
         if judgement.code != INVALID:  # what was left untested says nothing about a failure
-            say_lines(caveats(state.runs, by_workload(state.runs)), "yellow")
+            say_lines(brief_lines(judgement.limitations), "yellow")
         for criterion in conclusion.unmet[1:]:
             say(f"not met: {criterion.text}", COLOURS[criterion.verdict])
     reason = conclusion.unmet[0].text if conclusion.unmet else _extent(state.figures)
-    say(f"{conclusion.word} - {reason}", STYLES[conclusion.verdict])
+    say(f"{conclusion.word}{WEAKLY if judgement.is_weak else ''} - {reason}", STYLES[conclusion.verdict])
 
 
 def _extent(total: Figures) -> str:
@@ -225,7 +225,7 @@ def _say_details(state: State, judgement: Judgement) -> None:
     totals = by_workload(state.runs)
     for line in workload_lines(totals):
         say(line)
-    for line in (*caveat_lines(totals), *warnings(state.runs)):
+    for line in full_lines(judgement.limitations):
         say(line, "yellow")
     for line, code in zip(judgement.lines, judgement.codes, strict=False):
         say(f"  {line}", COLOURS[verdict_of(code)])

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from checkers import scope
 from checkers.result import Result, Verdict
-from harness.checking.verdicts import STYLES, brief_caveats, result_lines
-from harness.diagnosis.brief import Room, brief, shortened
+from harness.checking.verdicts import STYLES, result_lines
+from harness.diagnosis.brief import Room, brief
 from harness.diagnosis.console import run_headline
 from harness.storage.store import run_argument
 from splitbrain_io.console import is_verbose, say
@@ -37,10 +37,7 @@ def say_run(
             say(line, style)
     else:
         say_lines(told.proof)
-        if verdict == "valid":
-            say_lines(shortened([*told.caveats, *brief_caveats(results, told.caveats)]), "yellow")
-        else:
-            say_lines(told.caveats, "yellow")
+        say_lines(told.caveats, "yellow")
         if verdict == "unknown":  # what was tolerated, such as dropped output, may be the reason
             say_lines(scope.tolerated_lines(results), "yellow")
     say(f"verdict: {verdict}", STYLES[verdict])

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from checkers import labels, scope
-from harness.diagnosis import prose
+from harness.diagnosis import prose, run_limitations
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.cause import exceeds_tolerance
-from harness.diagnosis.console import missed_targets
 from harness.diagnosis.extent import without_cases
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import Headline, headline
-from harness.diagnosis.run_summary import starvation, warned
-from harness.diagnosis.verdict_summary import correctness_checkers, judged, reservations, sentence
+from harness.diagnosis.verdict_summary import correctness_checkers, judged, sentence
+from harness.limitations import brief_lines
 from harness.storage import run_reader
 
 COLUMNS = 100
@@ -51,10 +50,11 @@ def brief(directory: Path, room: Room) -> Brief:
     run = run_reader.read(directory)
     case = of_run(run)
     case, found = of_smallest(case) or (case, findings(case, []))
-    starved = starvation(run.summary, run.results)
-    caveats = [f"warning: {starved}"] if starved else []
+    starved = run_limitations.of_load(run.summary, run.results)
     if case.verdict == "valid":
-        return Brief(_passed(case, found.faults), [], [*caveats, *_untested(case, found.faults)])
+        lines = brief_lines([*starved, *run_limitations.of_pass(case, found.faults)])
+        return Brief(_passed(case, found.faults), [], _shortened(lines))
+    caveats = brief_lines(starved)
     summary = headline(case, found)
     if summary is None:
         return Brief(prose.sentence(sentence(case, found.faults), case.nodes), [], caveats)
@@ -65,14 +65,12 @@ def brief(directory: Path, room: Room) -> Brief:
     return Brief(without_cases(summary.title), _proof(summary, room, caveats), caveats)
 
 
-def shortened(caveats: Sequence[str]) -> list[str]:
+def _shortened(caveats: Sequence[str]) -> list[str]:
     """If a pass has several caveats, cut each long one to the clauses that fit on a line. None is left out."""
     return [_on_one_line(text) if len(caveats) > 1 and len(text) > COLUMNS else text for text in caveats]
 
 
 def _on_one_line(caveat: str) -> str:
-    if caveat.startswith("excused by "):
-        return f"excused: {caveat.partition(': ')[2]}"
     start = FIRST_CLAUSES.match(caveat)
     return f"{start[1]} (see --verbose)" if start else caveat
 
@@ -112,10 +110,3 @@ def _passed(case: Case, faults: Sequence[Fault]) -> str:
         else "no faults were planned"
     )
     return f"{operations} passed {checkers}; {under}."
-
-
-def _untested(case: Case, faults: Sequence[Fault]) -> Iterator[str]:
-    for text in (*(result.why for result in warned(case.results)), *reservations(faults)):
-        yield f"warning: {text}"
-    if case.roles.leader is not None:
-        yield from missed_targets(faults)

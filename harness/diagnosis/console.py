@@ -7,16 +7,14 @@ from pathlib import Path
 
 from checkers.columns import History
 from checkers.result import Result
-from harness.diagnosis import prose
+from harness.diagnosis import prose, run_limitations
 from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.events import targeted_leader
-from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline
-from harness.diagnosis.run_summary import starvation, warned
 from harness.diagnosis.verdict_summary import judged
+from harness.limitations import full_lines
 from harness.storage import run_reader
-from nemeses.phrases import were
 
 LINES_MAX = 10
 """the length of a failure's summary in a test's message"""
@@ -25,8 +23,8 @@ LINES_MAX = 10
 def run_headline(folder_: Path, *, verbose: bool = False) -> list[str]:
     """Summarize a stored run, a failed one briefly unless ``verbose``. Raises UsageError if it is not a run."""
     run = run_reader.read(folder_)
-    starved = starvation(run.summary, run.results)
-    return _lines(of_run(run), [f"warning: {starved}"] if starved else [], verbose=verbose)
+    starved = run_limitations.of_load(run.summary, run.results)
+    return _lines(of_run(run), full_lines(starved), verbose=verbose)
 
 
 def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:
@@ -37,10 +35,10 @@ def history_headline(history: History, results: Sequence[Result], trace: Path | 
 def _lines(case: Case, warnings: list[str], *, verbose: bool) -> list[str]:
     smallest = of_smallest(case)
     case, found = smallest or (case, findings(case, []))
-    missed = missed_targets(found.faults) if case.roles.leader is not None else []
+    missed = full_lines(run_limitations.missed_targets(case, found.faults))
     if case.verdict != "invalid":
         # What a run left untested limits a pass. It says nothing about a failure.
-        untested = [f"warning: {result.why}" for result in warned(case.results)]
+        untested = full_lines(run_limitations.of_checkers(case.results))
         passed = _passed(case, found) if case.verdict == "valid" and case.is_run else []
         return [*warnings, *untested, *passed, *missed]
     summary = headline(case, found)
@@ -56,19 +54,6 @@ def _lines(case: Case, warnings: list[str], *, verbose: bool) -> list[str]:
 
 def _passed(case: Case, found: Findings) -> list[str]:
     return [judged(case, found.faults), *([] if case.is_led else _failover(found))]
-
-
-def missed_targets(faults: Sequence[Fault]) -> list[str]:
-    """Warn of faults that did not hit the node they were aimed at, with one line for each reason."""
-    missed: dict[str, list[str]] = {}
-    for fault in faults:
-        if isinstance(why := fault.detail.get("fallback"), str):
-            missed.setdefault(why, []).append(str(fault.number))
-    return [
-        f"warning: {'fault' if len(group) == 1 else 'faults'} {prose.listing(group, 12)} "
-        f"{were(group)} aimed by role, but a random node stood in for the leader: {why}"
-        for why, group in missed.items()
-    ]
 
 
 def _failover(found: Findings) -> list[str]:

@@ -24,6 +24,7 @@ from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import Headline
 from harness.diagnosis.headline import headline as diagnosed
 from harness.errors import UsageError
+from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
@@ -88,6 +89,8 @@ class Finding(msgspec.Struct, kw_only=True):
     """One word by which a checked-in line can accept the finding, the same for every seed. Empty if none can."""
     percent: float | None = None
     """for a slowdown: by how much the metric grew"""
+    related_keys: list[str] = []
+    """those of the other slowdowns that it reports, each of which needs its own line"""
     details: list[str] = []
     places: list[Place] = []
     run: str = ""
@@ -121,24 +124,36 @@ class Answer(msgspec.Struct, kw_only=True):
     conclusion: str = ""
     """a sentence for the verdict, if the whole gate passes without a warning"""
     findings: list[Finding] = []
-    undecided: str = ""
-    """why all or part of the question is still open; empty if it is not"""
+    limitations: list[Limitation] = []
+    """what the answer lacks"""
     table: list[list[str]] = []
     """measurements; the first row has the headings"""
     report: str = ""
     """the report of the campaign behind the answer"""
     skipped: bool = False
     """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
-    weak: list[str] = []
-    """why a pass says little; each phrase also says what to do"""
     tolerated: list[str] = []
     """lines that say what the runs let pass, such as crashes and restarts"""
+
+    def lacking(self, *effects: Effect) -> list[Limitation]:
+        """Return the limitations with these effects, the most important first."""
+        return sorted(having(self.limitations, *effects), key=rank)
+
+    @property
+    def undecided(self) -> str:
+        """Why all or part of the question is still open; empty if it is not."""
+        return next((one.text for one in self.lacking(Effect.INCONCLUSIVE)), "")
+
+    @property
+    def weak(self) -> tuple[str, ...]:
+        """Why a pass says little."""
+        return tuple(one.text for one in self.lacking(Effect.WEAK))
 
     @property
     def verdict(self) -> Verdict:
         if any(found.stops for found in self.findings):
             return "invalid"
-        return "unknown" if self.undecided else "valid"
+        return "unknown" if self.lacking(Effect.INCONCLUSIVE) else "valid"
 
 
 def joined(places: Iterable[Place]) -> list[Place]:

@@ -19,6 +19,7 @@ from typing import Literal, NamedTuple
 
 from harness.comparing.significance import fisher
 from harness.diagnosis.identity import Identity
+from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
 
@@ -32,8 +33,11 @@ LEANING = 0.11
 """At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
 ROUNDS_TO_CLEAR = 10
 """a failure that recurs in 30 % of its repetitions stays away from this many in 3 % of the cases"""
-OLD_FAILURES = "the base's own failures can hide a new one; fix them first, or review the change by hand"
-"""why a pass is weak"""
+OLD_FAILURES = Limitation(
+    Kind.OLD_FAILURES,
+    "the base's own failures can hide a new one",
+    "fix them first, or review the change by hand",
+)
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]
 """What causes a failure: the change, only both versions together, the base too, a lack of CPU; or it is not known."""

@@ -5,7 +5,6 @@ If invariants, checkers or declarations differ, a hunt of its own runs the new c
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -20,19 +19,24 @@ from harness.gating.change import Change
 from harness.gating.check_edits import CheckEdits, checker_edits, harness_edits
 from harness.gating.edits import Edit
 from harness.gating.origin import signs_of
+from harness.limitations import Effect, Kind, Limitation
 from harness.planning.checks import INVARIANTS, transfer
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import as_declared
 from harness.planning.version_loader import system_at
 from harness.planning.versions import source_of
 from harness.running.replay import load_spec
-from harness.storage.store import RESULTS_FILE, Store
+from harness.storage import run_reader
+from harness.storage.store import Store
 from nemeses.phrases import count
 
 RELAXED = "relaxed-checks"
 """the key of a failure under the base's checks"""
-MISFIT = re.compile(r'invariant \S+ failed [^"]* raised (Attribute|Import|Index|Key|Name|Type)Error[^"]*')
-"""how the checker ``invariants`` describes an invariant that cannot read the state"""
+MISFITS = frozenset({"AttributeError", "ImportError", "IndexError", "KeyError", "NameError", "TypeError"})
+"""what an invariant raises if it cannot read the state"""
+UNFIT = Limitation(
+    Kind.CHECKS_CHANGED, "not all of the base's checks fit the new code", "review the new checks by hand"
+)
 SEED_OFFSET = 1 << 32
 """gives this hunt other runs than the main one, so that its time also serves the search for ordinary bugs"""
 
@@ -76,11 +80,11 @@ class BaseChecks:
             return answer
         run = None if hunter.new is None else hunter.runner.folder / hunter.new.folder
         is_relaxed = run is not None and not _fails_own_checks(run)
-        misfit = MISFIT.search((run / RESULTS_FILE).read_text("utf-8")) if run and is_relaxed else None
+        misfit = _misfit(run) if run and is_relaxed else ""
         entries = (entry for entry in hunter.runner.entries.values() if entry.number > FIRST)
         broken = next((entry.why for entry in entries if entry.failed or entry.refused), "")
         if misfit or (broken and not run):
-            _add_misfit(answer, misfit[0] if misfit else broken)
+            _add_misfit(answer, misfit or broken)
             return answer
         # A failure that a line may accept must not become a known failure of later hunts.
         found = correctness.answer(inquiry, hunter, changed, Store(inquiry.directory))
@@ -92,7 +96,7 @@ class BaseChecks:
         found.summary = f"{answer.summary} The new code was run under the base's checks. {found.summary}"
         found.brief = "The change edits checks, and has no new failure under those of the base."
         found.findings += answer.findings
-        found.weak = answer.weak
+        found.limitations = [*found.lacking(Effect.INCONCLUSIVE), *answer.limitations]
         return found
 
 
@@ -107,7 +111,13 @@ def _add_misfit(answer: Answer, why: str) -> None:
     answer.findings.append(
         Finding(text=f"A check of the base does not fit the new code: {why}.", level="warning")
     )
-    answer.weak = ["not all of the base's checks fit the new code; review the new checks by hand"]
+    answer.limitations = [UNFIT]
+
+
+def _misfit(run: Path) -> str:
+    """Describe an invariant that could not read the state in a run; "" if all could."""
+    anomalies = (anomaly for result in run_reader.read(run).results for anomaly in result.anomalies)
+    return next((one.explanation for one in anomalies if str(one.data.get("raised")) in MISFITS), "")
 
 
 def _fails_own_checks(run: Path) -> bool:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.campaigns import caveats
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.jobs import Batch, Job
@@ -17,7 +18,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import FIRST, of_systems, remember
 from harness.campaigns.limits import Limits
 from harness.campaigns.runner import TREND_FILE
-from harness.campaigns.workload_totals import overall, tolerated_lines
+from harness.campaigns.workload_totals import overall
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry, headline, numbered_lines, symptom
 from harness.gating.attribution import OLD_FAILURES
@@ -33,6 +34,7 @@ from harness.hunting.preparation import prepare
 from harness.hunting.scheduler import Bounds, Goal
 from harness.hunting.settings import open_settings
 from harness.hunting.simulated_scheduler import SimulatedScheduler
+from harness.limitations import LESS_LOAD, SEED, Kind, Limitation
 from harness.planning.random_settings import drawn_settings
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -137,7 +139,7 @@ class ChangeHunter:
         return bool(self.aborted or self.new)
 
     def _adjust_time(self) -> None:
-        needed = self.floor.runs if self.floor.is_required else min(self.floor.runs, RUNS_MIN)
+        needed = self.floor.runs if self.floor.requires_runs else min(self.floor.runs, RUNS_MIN)
         self._extra_time.adjust(self.floor.extra_s if self.valid < needed else 0.0, BATCH_S)
 
 
@@ -179,31 +181,33 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         summary=_summary(hunter, valid),
         brief=f"No new failure in {count(valid + _invalid(hunter), 'simulated run')} with faults.",
         findings=findings,
-        undecided=_undecided(hunter, valid),
         report=str(page),
-        weak=[] if hunter.new else list(_weaknesses(hunter, inquiry.jobs)),
         tolerated=tolerated_by(hunter.runner.state.tried),
     )
-    if valid < hunter.floor.runs and hunter.new is None:
-        what = f"only {valid} of the required {hunter.floor.runs} runs were valid"
-        hunter.floor.missed(found, what, valid / hunter.floor.runs, hunter.hunted_s)
+    if hunter.new is None:
+        doubt = _doubt(hunter, valid)
+        found.limitations += [doubt] if doubt else hunter.floor.lack_of_runs(valid, hunter.hunted_s)
+        found.limitations += _weaknesses(hunter, inquiry.jobs)
     return found
 
 
 def tolerated_by(tried: Tried | None) -> list[str]:
     """Return the lines that say what the runs of a hunt tolerated."""
-    return list(tolerated_lines(overall(tried.by_workload), is_hunt=True)) if tried else []
+    return [one.line for one in caveats.tolerated(overall(tried.by_workload), is_hunt=True)] if tried else []
 
 
-def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
+def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
     if hunter.old:
         yield OLD_FAILURES
     if unvaried := [name for name in hunter.settings if name in hunter.short.unvaried]:
-        yield f"no short run varied {listing(unvaried)}, which the change reads; add it to `tuned` or `small`"
+        subject = f"no short run varied {listing(unvaried)}, which the change reads"
+        yield Limitation(Kind.NOT_EXERCISED, subject, "add it to `tuned` or `small`", names=tuple(unvaried))
     workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
     share = hunter.scheduler.cpu_share * workers_per_core
     if share < CPU_SHARE_MIN:
-        yield f"the runs got only {int(share * 100)}% of their CPU time; run the gate on a less busy machine"
+        yield Limitation(
+            Kind.BUSY_MACHINE, f"the runs got only {int(share * 100)}% of their CPU time", LESS_LOAD
+        )
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:
@@ -232,24 +236,26 @@ def _verdicts(hunter: ChangeHunter, valid: int) -> str:
     return f"Of {count(hunter.scheduler.runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
 
 
-def _undecided(hunter: ChangeHunter, valid: int) -> str:
-    if hunter.new is not None:
-        return ""
+def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:
+    """Return why a hunt without a new failure is no pass, whatever its floor."""
     if hunter.aborted:
-        return f"a node may hang ({hunter.aborted})"
+        return Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
     broken = (entry for entry in hunter.runner.entries.values() if entry.failed or entry.refused)
     if entry := next((one for one in broken if one.number > FIRST), None):
-        return f"{entry.why} ({hunter.runner.folder / entry.folder})"
+        return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.runner.folder / entry.folder})")
     if hunter.origins.undecided:
-        return f"{hunter.origins.undecided[0]} may be more frequent than on the base; try another --seed"
+        subject = f"{hunter.origins.undecided[0]} may be more frequent than on the base"
+        return Limitation(Kind.PERHAPS_MORE_FREQUENT, subject, f"try another {SEED}")
     if hunter.origins.has_new:
-        return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
+        subject = "a run failed, but not when it was repeated; the protocol is probably not deterministic"
+        return Limitation(Kind.UNATTRIBUTED, subject)
+    needed = max(RUNS_MIN, hunter.floor.runs if hunter.floor.requires_runs else 0)
     if valid < RUNS_MIN:
-        advice = hunter.floor.advice(valid / RUNS_MIN, hunter.hunted_s)
-        return f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; {advice}"
+        what = f"only {count(valid, 'run')} could be checked, and a pass needs {needed}"
+        return hunter.floor.shortfall(what, valid / needed, hunter.hunted_s)
     if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
-        return "most runs could not be checked; the report says why"
-    return ""
+        return Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
+    return None
 
 
 def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:

@@ -18,9 +18,11 @@ from harness.gating.answers import Place
 from harness.gating.resources.long_runs import Usage
 from harness.gating.scenarios import Key, Measurements
 from harness.gating.setups import Setup
+from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
 
+MORE_TIME_OR_TOLERANCE = f"{MORE_TIME}, or change the tolerance"
 OUTCOMES = NOT_WORSE, UNDECIDED, WORSE = ("not worse", "undecided", "worse")
 STALLS = "stalls"
 FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
@@ -187,25 +189,27 @@ def ranked(results: Iterable[Result]) -> Ranking:
     return {name: some for name, some in found.items() if some}
 
 
-def undecided(trials: Sequence[Trial[Any]], ranking: Ranking) -> str:
-    """Say what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
+def undecided(trials: Sequence[Trial[Any]], ranking: Ranking) -> Limitation | None:
+    """Return what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
     if failed := next((trial for trial in trials if trial.error), None):
-        return f"{failed.setup} was not measured: {failed.error}"
+        return Limitation(Kind.NOT_COMPARABLE, f"{failed.setup} was not measured: {failed.error}")
     empty = (trial for trial in trials if not (trial.results or trial.is_optional))
     if missing := [str(trial.setup) for trial in empty if len(trial.pairs) < trial.wanted]:
-        return f"time ran out before these were measured: {listing(missing, 3)}; allow more --minutes"
+        subject = f"time ran out before these were measured: {listing(missing, 3)}"
+        return Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME)
     if ranking.keys() - RESOURCES == {STALLS}:
-        return f"no scenario ran to its end on both versions: {trials[0].stall(1) or trials[0].stall(0)}"
+        stall = trials[0].stall(1) or trials[0].stall(0)
+        return Limitation(Kind.NOT_COMPARABLE, f"no scenario ran to its end on both versions: {stall}")
     unsure = []
     for worst, *others in ranking.values():
         rivals = [one for one in others if worst.outcome == WORSE and one.excess > worst.excess]
         unsure += [one for one in (worst, *rivals) if one.outcome == UNDECIDED][:1]
     if not unsure:
-        return ""
+        return None
     result = max(unsure, key=lambda one: one.excess)
     pairs = count(result.pairs, "pair")
     if result.pairs < LOOKS[0] and result.new <= result.old:
-        return f"time ran out after {pairs} of runs {result.where}; allow more --minutes"
+        return Limitation(Kind.TOO_FEW_RUNS, f"time ran out after {pairs} of runs {result.where}", MORE_TIME)
     more = f", along with {count(len(unsure) - 1, 'other metric')}" if unsure[1:] else ""
-    remedy = "allow more --minutes, or change the tolerance"
-    return f"the {result}. That is undecided after {pairs} of runs{more}; {remedy}"
+    subject = f"the {result}. That is undecided after {pairs} of runs{more}"
+    return Limitation(Kind.COST_UNDECIDED, subject, MORE_TIME_OR_TOLERANCE)

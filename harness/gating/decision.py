@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
+from harness.limitations import WEAKLY, Effect, Limitation
 
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
@@ -27,6 +29,8 @@ STATEMENTS = {
     TESTED: "Exercised",
 }
 """People read these. The questions name the answers in ``gate.json`` and in JUnit XML."""
+DIRECTORIES = {CORRECT: "correct", CHECKED: "hold", DEPLOYABLE: "deployed", SLOWER: "slower"}
+"""where the questions about a protocol keep their runs"""
 Word = Literal["passed", "warning", "accepted", "not checked", "undecided", "failed"]
 
 
@@ -52,11 +56,21 @@ class Section(msgspec.Struct):
         answer = self.answer
         if answer.verdict != "valid":
             return "failed" if answer.verdict == "invalid" else "undecided"
-        if answer.weak or any(finding.warns for finding in answer.findings):
+        if answer.lacking(Effect.WEAK, Effect.WARNING) or any(finding.warns for finding in answer.findings):
             return "warning"
         if answer.skipped:
             return "not checked"
         return "accepted" if any(finding.accepted for finding in answer.findings) else "passed"
+
+
+def agree_on_budget(sections: Sequence[Section]) -> None:
+    """Raise each estimate of the needed minutes to the largest, because one flag sets the budget of them all."""
+    needed = max((one.minutes or 0 for section in sections for one in section.answer.limitations), default=0)
+    for section in sections:
+        section.answer.limitations = [
+            msgspec.structs.replace(one, minutes=needed) if one.minutes else one
+            for one in section.answer.limitations
+        ]
 
 
 class Decision(msgspec.Struct, kw_only=True):
@@ -102,6 +116,10 @@ class Decision(msgspec.Struct, kw_only=True):
         return list(dict.fromkeys(reason for section in self.sections for reason in section.answer.weak))
 
     @property
+    def limitations(self) -> list[Limitation]:
+        return [one for section in self.sections for one in section.answer.limitations]
+
+    @property
     def systems(self) -> set[str]:
         return {section.protocol for section in self.sections} - {""}
 
@@ -115,10 +133,10 @@ class Decision(msgspec.Struct, kw_only=True):
     def headline(self) -> str:
         if self.weaknesses and self.is_strict:
             return "Inconclusive: --strict rejects a weak pass"
-        how = "on weak evidence" if self.weaknesses else "with a warning"
+        how = WEAKLY if self.weaknesses else " with a warning"
         return {
             "passed": "Passed",
-            "warning": f"Passed {how}: review before you merge",
+            "warning": f"Passed{how}: review before you merge",
             "undecided": "Inconclusive: do not merge yet",
             "failed": "Failed: do not merge",
         }[self.word]

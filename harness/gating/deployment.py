@@ -25,6 +25,7 @@ from harness.gating.formats import Difference, by_tag, differences
 from harness.gating.real_upgrades import BEHAVIOR, Upgrade
 from harness.gating.simulated_upgrades import CHECKED_MIN, Simulation, simulate, upgrade_space
 from harness.hunting.space import SearchSpace
+from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.live.processes.versions import is_built_in
 from harness.planning.spec import RunSpec
 from nemeses.phrases import count
@@ -53,37 +54,37 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         breaks = _Breaks(inquiry, new, differences(old, new))
     except (TypeError, NameError) as e:
         why = one_line(f"the types of the messages or records cannot be decoded: {e}")
-        return Answer(summary="No upgrade was checked.", undecided=why)
+        return Answer(summary="No upgrade was checked.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)])
     space = upgrade_space(inquiry)
     can_be_real = is_built_in(inquiry.spec) and is_linux()
     is_real = can_be_real and not breaks.any and (host_changed or inquiry.left_s() >= REAL_S)
     simulation, real = _runs(inquiry, space, breaks, is_real=is_real, is_essential=host_changed)
-    findings, undecided = breaks.findings(), ""
+    findings = breaks.findings()
     if real is not None:
         findings += [_real_finding(*one, host_changed=host_changed) for one in real.failures.items()]
     is_upgraded = real is not None and not real.run.unknown
     origins = {*simulation.failures, *(real.failures if real else ())}
+    limitations = [OLD_FAILURES] if "old" in origins else []
     if "undecided" in origins:
-        undecided = "a failed upgrade could not be attributed to either version; allow more --minutes"
+        subject = "a failed upgrade could not be attributed to either version"
+        limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
     if host_changed and breaks.any:
-        undecided = (
-            "real nodes would fail at the break, so merge the change to the log or transport separately"
-        )
+        remedy = "merge the change to the log or transport separately"
+        limitations.append(Limitation(Kind.NOT_COMPARABLE, "real nodes would fail at the break", remedy))
     elif host_changed and not is_upgraded:
         why = real.run.unknown if real else "they run only for built-in protocols, and on Linux"
-        undecided = f"only real nodes can check this change, and their upgrade gave no result: {why}"
+        subject = f"only real nodes can check this change, and their upgrade gave no result: {why}"
+        limitations.append(Limitation(Kind.NOT_COMPARABLE, subject))
     if simulation.checked < CHECKED_MIN and not breaks.any:
         runs = count(simulation.runs, "simulated run")
-        undecided = (
-            f"only {simulation.checked} of {runs} had an upgrade that could be checked; allow more --minutes"
-        )
+        subject = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
+        limitations.append(Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME))
     summary = _summary(new, simulation, is_upgraded if can_be_real else None)
     return Answer(
         summary=summary,
         brief=f"No incompatibility in the formats, or in {count(simulation.checked, 'simulated upgrade')}.",
         findings=findings,
-        undecided=undecided,
-        weak=[OLD_FAILURES] * ("old" in origins),
+        limitations=limitations,
     )
 
 

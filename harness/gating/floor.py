@@ -5,11 +5,13 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from harness.gating.answers import Answer
 from harness.hunting.scheduler import Scheduler
+from harness.limitations import MORE_TIME, Kind, Limitation
 
-PROTOCOL_RUNS = 300
-"""the default of ``--min-runs`` for a protocol; on one core, the slowest built-in ones need some extra time"""
+PROTOCOL_RUNS, FAULT_RUNS = 300, 1
+"""the defaults of ``--min-runs`` for a protocol, and of ``--min-fault-runs``"""
+MINUTES_MAX = 10_000
+"""the largest value of ``--minutes``"""
 EXTRA_SHARE, EXTRA_MIN_S = 0.5, 300.0
 """by how much the gate may exceed its budget in order to decide"""
 HUNT_SHARE_MIN = 0.3
@@ -27,25 +29,28 @@ class Floor:
     fault_runs: int = 0
     """on real clusters, runs with each fault type that applies"""
     budget_s: float = 0.0
-    is_required: bool = False
-    """whether less is inconclusive; if the user has shortened the budget, it only makes a pass weak"""
+    requires_runs: bool = False
+    requires_fault_runs: bool = False
+    """Whether less is inconclusive. Less only makes a pass weak if a default meets a shortened budget."""
+    hunt_share: float = HUNT_SHARE_MIN
+    """the least share of the budget that the hunt gets"""
 
     @property
     def extra_s(self) -> float:
         return max(EXTRA_SHARE * self.budget_s, EXTRA_MIN_S)
 
-    def advice(self, share: float, hunted_s: float) -> str:
-        """Say how long a gate needs whose hunt has done only this ``share`` of its work."""
-        needed_s = max(hunted_s / share / HUNT_SHARE_MIN if share else 0.0, 1.5 * self.budget_s)
-        return f"allow more --minutes, about {math.ceil(needed_s / 60)}"
+    def shortfall(self, what: str, share: float, hunted_s: float, *, is_required: bool = True) -> Limitation:
+        """Return the limitation of a hunt that has done only this ``share`` of its work. ``what`` is lacking."""
+        needed_s = max(hunted_s / share / self.hunt_share if share else 0.0, 1.5 * self.budget_s)
+        kind = Kind.TOO_FEW_RUNS if is_required else Kind.BELOW_FLOOR
+        return Limitation(kind, what, MORE_TIME, minutes=min(math.ceil(needed_s / 60), MINUTES_MAX))
 
-    def missed(self, answer: Answer, what: str, share: float, hunted_s: float) -> None:
-        """Note that a hunt stayed below the floor. ``what`` says what it lacks."""
-        text = f"{what}; {self.advice(share, hunted_s)}"
-        if self.is_required:
-            answer.undecided = answer.undecided or text
-        else:
-            answer.weak.append(text)
+    def lack_of_runs(self, valid: int, hunted_s: float) -> list[Limitation]:
+        """Return the limitation of a hunt with so many ``valid`` runs, if these are too few."""
+        if valid >= self.runs:
+            return []
+        what = f"only {valid} of the required {self.runs} runs were valid"
+        return [self.shortfall(what, valid / self.runs, hunted_s, is_required=self.requires_runs)]
 
 
 @dataclass

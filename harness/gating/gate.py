@@ -32,7 +32,17 @@ from harness.gating import (
 )
 from harness.gating.answers import Answer, Inquiry, numbered_lines
 from harness.gating.change import HOST, Change, is_ours
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, STATEMENTS, Section
+from harness.gating.decision import (
+    CHECKED,
+    CORRECT,
+    DEPLOYABLE,
+    DIRECTORIES,
+    NOTICED,
+    SLOWER,
+    STATEMENTS,
+    Section,
+    agree_on_budget,
+)
 from harness.gating.edits import Edit
 from harness.gating.floor import FIRST_TURN_SHARE, Floor
 from harness.gating.mutation import selection
@@ -168,6 +178,7 @@ class Gate:
             self._add(Section("", CHECKED, answer))
         for subject in subjects:
             self._ask_on_real_clusters(subject)
+        agree_on_budget(self._sections)
         return self._sections
 
     def _ask_on_real_clusters(self, subject: Subject) -> None:
@@ -326,7 +337,7 @@ class Gate:
         self.note(
             f"{protocol.name}: {STATEMENTS[question]}? (up to {max(0, seconds):.0f} s; about {left_text(left_s)})"
         )
-        directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
+        directory = self.directory / protocol.name / DIRECTORIES[question]
         until = time.monotonic() + seconds
         base = self._base_of(protocol)
         return Inquiry(

@@ -47,6 +47,7 @@ from harness.gating.resources.stress_trials import StressTrials
 from harness.gating.scenarios import NO_CATCH_UP, REPAIR_MESSAGES, Key, Measurements, measure
 from harness.gating.setups import setups
 from harness.gating.slowdowns import slowdowns
+from harness.limitations import Kind, Limitation
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
@@ -147,7 +148,9 @@ def answer(
     chosen = setups(inquiry.spec, inquiry.base, old, new)
     if not chosen:
         why = "no workload runs on both versions"
-        return Answer(summary="Performance was not measured.", undecided=why)
+        return Answer(
+            summary="Performance was not measured.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)]
+        )
     field_bytes = FIELD_BYTES if _fields(new) > _fields(old) else 0
     short: list[_ShortTrial] = []
     short += [
@@ -168,11 +171,11 @@ def answer(
     ranking = cost_trials.ranked([*of_short, *resources.worst(long).values()])
     shown = (worst for worst, *_ in ranking.values() if worst.metric != STALLS or worst.new)
     warnings = [*resources.possible_leaks(long, new), *unmeasured, *stress.errors()]
+    still_open = cost_trials.undecided([*short, *long], ranking)
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
         findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
-        weak=stress.weaknesses(),
-        undecided=cost_trials.undecided([*short, *long], ranking),
+        limitations=[*stress.weaknesses(), *([still_open] if still_open else [])],
         table=[HEADINGS, *(result.row() for result in shown)],
     )
 

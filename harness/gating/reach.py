@@ -12,6 +12,7 @@ from harness.gating.cases import Case
 from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.edits import Edit
+from harness.limitations import Kind, Limitation
 from harness.sim.probes import Statement
 from harness.sim.triggers import Sightings, Trigger
 from nemeses.phrases import count, listing
@@ -65,11 +66,10 @@ class Reach:
                 untested.add_barely_reached(answer, one.edits, one.differing or 0)
         uncompared = [one for one in doubtful if one.differing is None]
         few = [one for one in doubtful if one.differing is not None]
-        # The first reason is the one in the row and the verdict.
         if uncompared:
-            answer.weak.insert(0, self._not_compared(uncompared, answer))
+            answer.limitations.append(self._not_compared(uncompared, answer))
         if few:
-            answer.weak.insert(0, self._few_differed(few, answer))
+            answer.limitations.append(self._few_differed(few, answer))
         if self._compared and not doubtful:
             self._say_exercised(answer)
 
@@ -103,19 +103,17 @@ class Reach:
             return False
         return case.trigger is None or case.trigger.when == "executed" or case.trigger in self._reached
 
-    def _few_differed(self, few: Sequence[Compared], answer: Answer) -> str:
+    def _few_differed(self, few: Sequence[Compared], answer: Answer) -> Limitation:
         most = max(one.differing or 0 for one in few)
         runs = f"only {count(most, 'compared run')}" if most else "no compared run"
-        return (
-            f"{runs}{self._of(few)} behaved differently from {self._ref}. If you meant to change behaviour, "
-            f"that was {'barely' if most else 'not'} tested; check {_lines(answer, few)} by hand"
-        )
+        subject = f"{runs}{self._of(few)} behaved differently from {self._ref}"
+        advice = f"If you meant to change behaviour, that was {'barely' if most else 'not'} tested;"
+        return _by_hand(Kind.NOT_EXERCISED, subject, advice, _lines(answer, few))
 
-    def _not_compared(self, uncompared: Sequence[Compared], answer: Answer) -> str:
-        return (
-            f"the runs{self._of(uncompared)} could not be compared with {self._ref}. It lacks the protocol, or "
-            f"shares a changed library or file; merge that separately, or check {_lines(answer, uncompared)} by hand"
-        )
+    def _not_compared(self, uncompared: Sequence[Compared], answer: Answer) -> Limitation:
+        subject = f"the runs{self._of(uncompared)} could not be compared with {self._ref}"
+        advice = "It lacks the protocol, or shares a changed library or file; merge that separately, or"
+        return _by_hand(Kind.NOT_COMPARED, subject, advice, _lines(answer, uncompared))
 
     def _of(self, some: Sequence[Compared]) -> str:
         return f" of {listing([one.protocol for one in some])}" if len(self._compared) > 1 else ""
@@ -142,11 +140,17 @@ def _warning(case: Case) -> Finding:
     )
 
 
-def _lines(answer: Answer, compared: Sequence[Compared]) -> str:
+def _by_hand(kind: Kind, subject: str, advice: str, lines: Sequence[str]) -> Limitation:
+    """Return a limitation whose remedy ends with the first few of the ``lines`` to check."""
+    named = lines if len(lines) <= LINES_MAX else lines[: LINES_MAX - 1]
+    remedy = f"{advice} check {listing(lines, LINES_MAX) or 'the change'} by hand"
+    return Limitation(kind, subject, remedy, names=tuple(named))
+
+
+def _lines(answer: Answer, compared: Sequence[Compared]) -> list[str]:
     """Name the lines that have a warning, and then the first one of each other edit."""
     lines = [(place.file, place.first) for one in answer.findings if one.warns for place in one.places[:1]]
     edits = (edit for one in compared for edit in one.edits)
     in_functions_first = sorted(edits, key=lambda edit: not edit.function)
     lines += [(edit.file, first) for edit in in_functions_first for first, _ in edit.statements[:1]]
-    names = [f"{Path(file).name}:{line}" for file, line in dict.fromkeys(lines)]
-    return listing(names, LINES_MAX) if names else "the change"
+    return [f"{Path(file).name}:{line}" for file, line in dict.fromkeys(lines)]

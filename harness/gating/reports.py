@@ -16,6 +16,7 @@ from harness.gating import summary
 from harness.gating.answers import Finding
 from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
 from harness.gating.summary import Point, actions, heading, worst_first
+from harness.limitations import Effect, Limitation
 from harness.report import assets
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
@@ -42,10 +43,20 @@ TONES = {
 
 def write(decision: Decision, directory: Path) -> Path:
     """Write all files of a decision, and return its HTML report."""
-    write_atomic(directory / DECISION_FILE, msgspec.json.encode(_encodable(msgspec.to_builtins(decision))))
+    write_atomic(directory / DECISION_FILE, msgspec.json.encode(_encodable(_stored(decision))))
     write_atomic(directory / SUMMARY_FILE, markdown(decision))
     write_atomic(directory / JUNIT_FILE, junit(decision))
     return assets.write(directory / REPORT_FILE, _encodable(html(decision, directory)))
+
+
+def _stored(decision: Decision) -> dict[str, Any]:
+    """Return the content of ``gate.json``, which also has what follows from the kinds of the limitations."""
+    content: dict[str, Any] = msgspec.to_builtins(decision)
+    for section, stored in zip(decision.sections, content["sections"], strict=True):
+        answer = section.answer
+        limitations = [msgspec.to_builtins(one) | {"effect": one.effect} for one in answer.limitations]
+        stored["answer"] |= {"undecided": answer.undecided, "weak": answer.weak, "limitations": limitations}
+    return content
 
 
 def _encodable(value: Any) -> Any:
@@ -68,6 +79,12 @@ def _outcome(section: Section) -> str:
     return " ".join(f"{answer.summary}{still_open}".split())
 
 
+def _listed(section: Section) -> list[Limitation]:
+    """Return the limitations of an answer, except the one that its outcome has."""
+    others = section.answer.lacking(Effect.INCONCLUSIVE)[1:]
+    return [*others, *section.answer.lacking(Effect.WEAK, Effect.WARNING, Effect.NOTE)]
+
+
 def console_lines(section: Section) -> Iterator[str]:
     """Yield the whole of an answer. Each line begins with our own text, so a CI server takes none for a command."""
     yield f"{section.title}: {section.word}. {_outcome(section)}"
@@ -75,7 +92,10 @@ def console_lines(section: Section) -> Iterator[str]:
         first, *rest = _described(section, finding)
         yield f"  - {first}"
         yield from (f"    | {line}" for line in rest)
-    yield from (f"  - {' '.join(line.split())}" for line in (*section.answer.weak, *section.answer.tolerated))
+    for limitation in _listed(section):
+        yield f"  - {' '.join(limitation.text.split())}"
+        yield from (f"    | {' '.join(line.split())}" for line in limitation.details)
+    yield from (f"  - {' '.join(line.split())}" for line in section.answer.tolerated)
 
 
 def markdown(decision: Decision) -> str:
@@ -136,6 +156,9 @@ def github_annotations(decision: Decision) -> Iterator[str]:
             places = places[:room]
             room -= len(places)
         yield from (f"::{level} {place}::{message}" for place in places)
+    for point in summary.points(decision):
+        if point.limitation is not None:
+            yield f"::warning title={_property(point.section.title)}::{_for_github(point.text)}"
 
 
 def _for_github(text: str) -> str:
@@ -192,6 +215,7 @@ def html(decision: Decision, directory: Path) -> str:
         decision=decision,
         link=link,
         outcome=_outcome,
+        listed=_listed,
         summary=summary,
         tones=TONES,
     )

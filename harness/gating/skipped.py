@@ -7,28 +7,23 @@ from pathlib import Path
 
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.edits import Edit
+from harness.limitations import Kind, Limitation
 
 
 def without_base() -> Answer:
     """Return the answer to a comparison of a protocol that the base lacks."""
     summary = "The base has no such protocol to compare it with."
-    return Answer(
-        summary=summary,
-        skipped=True,
-        weak=[
-            "the base lacks the protocol, so nothing was compared; if it has moved, merge the move separately"
-        ],
-    )
+    subject = "the base lacks the protocol, so nothing was compared"
+    lack = Limitation(Kind.NOT_COMPARED, subject, "if it has moved, merge the move separately")
+    return Answer(summary=summary, skipped=True, limitations=[lack])
 
 
 def base_fails() -> Answer:
     """Return the answer to a comparison with a base that fails without faults."""
     summary = "The base fails without faults, so the change was not compared with it."
-    return Answer(
-        summary=summary,
-        skipped=True,
-        weak=["the base fails without faults; unless this change repairs it, check flags such as --nodes"],
-    )
+    remedy = "unless this change repairs it, check flags such as --nodes"
+    lack = Limitation(Kind.NOT_COMPARED, "the base fails without faults", remedy)
+    return Answer(summary=summary, skipped=True, limitations=[lack])
 
 
 def not_simulated() -> Answer:
@@ -62,7 +57,8 @@ def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
         places = [Place(edit.file, *span) for span in edit.statements[:1] or [(1, 1)]]
         answer.findings.append(Finding(text=text, level="warning", places=places))
     if edits:
-        answer.weak.append("changed code that only real nodes run was not tested; review it by hand")
+        subject = "changed code that only real nodes run was not tested"
+        answer.limitations.append(Limitation(Kind.NOT_EXERCISED, subject, "review it by hand"))
 
 
 def add_data_files(answer: Answer, files: Sequence[str]) -> None:
@@ -83,4 +79,5 @@ def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
         )
         answer.findings.append(Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]))
     if files:
-        answer.weak.append("both versions share generated code that has changed; review its source by hand")
+        subject = "both versions share generated code that has changed"
+        answer.limitations.append(Limitation(Kind.NOT_SEPARATED, subject, "review its source by hand"))

@@ -71,6 +71,7 @@ def _joined(first: Slowdown, related: Sequence[Slowdown], protocol: str) -> Find
         )
     for other in map(_of_metric, related):
         line = acceptance.suggestion(protocol, other)
+        finding.related_keys.append(other.key)
         finding.details += [f"{other.text} It needs its own accepting line: {line}", *other.details]
         finding.places += [place for place in other.places if place not in finding.places]
     return finding

@@ -12,6 +12,8 @@ from typing import NamedTuple
 from harness.gating import acceptance
 from harness.gating.answers import Finding
 from harness.gating.decision import CHECKED, DEPLOYABLE, NOTICED, SLOWER, TESTED, Decision, Section
+from harness.gating.floor import MINUTES_MAX
+from harness.limitations import MINUTES, Effect, Limitation, rank
 from harness.shrinking import regression
 from harness.storage import shrunk
 from harness.storage.store import run_argument
@@ -29,11 +31,16 @@ ADVICE = {
 
 
 class Point(NamedTuple):
-    """Something that the reviewer must know, and the finding that shows it, if one does."""
+    """Something that the reviewer must know, and the finding or the limitation that it comes from."""
 
     section: Section
     text: str
     finding: Finding | None = None
+    limitation: Limitation | None = None
+
+    @property
+    def is_weakness(self) -> bool:
+        return self.limitation is not None and self.limitation.effect is Effect.WEAK
 
 
 def points(decision: Decision) -> list[Point]:
@@ -41,21 +48,20 @@ def points(decision: Decision) -> list[Point]:
     if decision.deciding:
         return [point for section in decision.deciding for point in _obstacles(section)]
     sections = sorted(decision.sections, key=lambda one: one.question not in (NOTICED, TESTED))
-    weak = [Point(one, _sentence(reason)) for one in sections for reason in _weaknesses(one)]
+    weak = [(one, section) for section in sections for one in section.answer.lacking(Effect.WEAK)]
+    weak.sort(key=lambda pair: rank(pair[0]))
+    reasons = [_point(section, one) for one, section in weak]
+    warnings = [point for section in sections for point in _warnings(section)]
     distinct: dict[tuple[str, str], Point] = {}
-    for point in (*weak, *(point for section in sections for point in _warnings(section))):
+    for point in (*reasons, *warnings):
         distinct.setdefault((point.section.protocol, point.text), point)
     found = list(distinct.values())
-    # A terminal shows only the first few, and a weakened check can hide any failure.
+    # A terminal shows only the first few warnings, and a weakened check can hide any failure.
     return [*found[:1], *sorted(found[1:], key=lambda point: point.section.question != CHECKED)]
 
 
-def _weaknesses(section: Section) -> list[str]:
-    """Return why a pass is weak. The costs that were not decided have one remedy, so they are one reason."""
-    weak = section.answer.weak
-    if section.question == SLOWER and weak and not section.answer.skipped:
-        return [f"{listing(weak, len(weak))}; allow more --minutes"]
-    return weak
+def _point(section: Section, limitation: Limitation) -> Point:
+    return Point(section, sentence(limitation.text), limitation=limitation)
 
 
 def _obstacles(section: Section) -> Iterator[Point]:
@@ -63,7 +69,7 @@ def _obstacles(section: Section) -> Iterator[Point]:
     if section.answer.verdict == "invalid":
         yield from (Point(section, _harm(finding), finding) for finding in findings if finding.stops)
     else:
-        yield Point(section, _sentence(section.answer.undecided))
+        yield from (_point(section, one) for one in section.answer.lacking(Effect.INCONCLUSIVE))
         yield from (Point(section, heading(one), one) for one in findings if one.run and one.warns)
 
 
@@ -86,13 +92,14 @@ def _warnings(section: Section) -> Iterator[Point]:
     for finding in shown:
         parts = heading(finding), ADVICE.get(section.question), more
         yield Point(section, " ".join(filter(None, parts)), finding)
+    yield from (_point(section, one) for one in section.answer.lacking(Effect.WARNING))
 
 
 def _is_repeated(section: Section, finding: Finding) -> bool:
     """Return whether a warning only marks a line, which the reason for a weak pass names too."""
-    words = {word.rstrip(",") for reason in section.answer.weak for word in reason.split()}
+    named_lines = {name for one in section.answer.lacking(Effect.WEAK) for name in one.names}
     lines = {f"{Path(place.file).name}:{place.first}" for place in finding.places}
-    return not finding.details and bool(lines & words)
+    return not finding.details and bool(lines & named_lines)
 
 
 def tolerated(decision: Decision) -> list[str]:
@@ -117,13 +124,13 @@ def retry(decision: Decision) -> str:
     """Return the command of an inconclusive gate with the flags that its reasons ask for; "" if they ask for none."""
     if decision.verdict != "unknown":
         return ""
-    reasons = " ".join(point.text for point in points(decision))
-    named_flags = [flag for flag in ("--require-tested", "--seed", "--minutes") if flag in reasons]
-    words = [word for word in shlex.split(decision.command) if word.partition("=")[0] not in named_flags]
-    if "--minutes" in named_flags:
-        estimates = map(int, re.findall(r"--minutes, about (\d+)", reasons))
-        words.append(f"--minutes={max(estimates, default=math.ceil(2 * decision.minutes))}")
-    return shlex.join(words) if named_flags else ""
+    flags = {point.limitation.rule.flag for point in points(decision) if point.limitation} - {""}
+    words = [word for word in shlex.split(decision.command) if word.partition("=")[0] not in flags]
+    if MINUTES in flags:
+        estimates = (one.minutes for one in decision.limitations if one.minutes)
+        doubled = min(math.ceil(2 * decision.minutes), MINUTES_MAX)
+        words.append(f"{MINUTES}={max(estimates, default=doubled)}")
+    return shlex.join(words) if flags else ""
 
 
 def again(decision: Decision) -> tuple[str, str]:
@@ -143,7 +150,7 @@ def rows(decision: Decision) -> list[Section]:
     return [
         one
         for one in decision.sections
-        if one.question != CHECKED or one.answer.findings or one.answer.undecided
+        if one.question != CHECKED or one.answer.findings or one.answer.limitations
     ]
 
 
@@ -155,18 +162,23 @@ def statement(section: Section) -> str:
     """Return the sentence in an answer's row."""
     answer = section.answer
     if answer.verdict == "unknown":
-        return _sentence(answer.undecided)
+        return sentence(answer.undecided)
     if failures := [finding for finding in worst_first(section) if finding.level == "failure"]:
         return heading(failures[0])
     if answer.skipped:
         return answer.summary
     if section.word == "warning":
-        concerns = [*answer.weak, *(heading(finding) for finding in answer.findings if finding.warns)]
-        return _sentence(re.split(r"[.;] ", concerns[0])[0])  # without its remedy
+        warnings = (re.split(r"[.;] ", heading(one))[0] for one in answer.findings if one.warns)
+        concerns = [
+            *(one.subject for one in answer.lacking(Effect.WEAK)),
+            *warnings,
+            *(one.subject for one in answer.lacking(Effect.WARNING)),
+        ]
+        return sentence(concerns[0])
     return answer.brief or (NO_SLOWDOWN if section.question == SLOWER else answer.summary)
 
 
-def _sentence(text: str) -> str:
+def sentence(text: str) -> str:
     """Make a sentence of a phrase. It may begin with the name of an anomaly or a file, which stays as it is."""
     is_word = text.partition(" ")[0].isalpha()
     return (text[0].upper() + text[1:] if is_word else text).removesuffix(".") + "."

@@ -11,7 +11,7 @@ from pathlib import Path
 from textwrap import shorten
 from typing import NamedTuple
 
-from harness.gating import acceptance, summary
+from harness.gating import summary
 from harness.gating.decision import Decision, Section
 from harness.gating.summary import Point
 
@@ -19,7 +19,7 @@ COLUMNS = 100
 FAILURE_LINES_MAX = 13
 """A gate has printed two lines before these: its versions, and that it has found a failure."""
 PASS_LINES_MAX = 7
-"""after the line with the versions"""
+"""after the line with the versions, and apart from further reasons for a weak pass, which are never left out"""
 SOURCE_LINES_MAX = 4
 STYLES = {"passed": "green", "failed": "red", "warning": "yellow", "undecided": "yellow"}
 
@@ -42,7 +42,9 @@ def lines(decision: Decision, report: Path) -> list[Line]:
     if not decision.deciding:
         answers += _tolerated(decision)
         room = PASS_LINES_MAX - _height([*answers, *end])
-        return [*answers, *_others(decision, points[1:], room, "warning"), *end]
+        weaknesses = [_labelled("warning", decision, point) for point in points[1:] if point.is_weakness]
+        warnings = [point for point in points[1:] if not point.is_weakness]
+        return [*answers, *weaknesses, *_others(decision, warnings, room, "warning"), *end]
     replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
     end += [Line(f"next: {command}") for command in replays[:1]]
     end += _acceptances(points[0], "next:")
@@ -90,8 +92,7 @@ def _acceptances(point: Point, prefix: str) -> Iterator[Line]:
     for what, text in _actions(point):
         if what not in (summary.REPLAY, summary.CONFIRM):
             yield Line(f"{prefix} {what[0].lower()}{what[1:]}: {_plain(text)}")
-    details = point.finding.details if point.finding else []
-    if any(detail.endswith(acceptance.PLACEHOLDER) for detail in details):
+    if point.finding and point.finding.related_keys:
         yield Line("      The report has a further line for each of the other costs.")
 
 
@@ -107,10 +108,14 @@ def _evidence(point: Point) -> Iterator[Line]:
     yield from (Line(line if len(line) <= COLUMNS else f"{line[: COLUMNS - 3]}...") for line in source)
 
 
+def _labelled(label: str, decision: Decision, point: Point) -> Line:
+    return Line(_plain(f"{label}: {summary.named(decision, point)}"))
+
+
 def _others(decision: Decision, points: Sequence[Point], room: int, label: str) -> Iterator[Line]:
     """Yield as many further points as fit, and count the rest."""
     for done, point in enumerate(points):
-        own = [Line(_plain(f"{label}: {summary.named(decision, point)}")), *_acceptances(point, "     ")]
+        own = [_labelled(label, decision, point), *_acceptances(point, "     ")]
         room -= _height(own)
         is_last = done == len(points) - 1
         if room < (0 if is_last else 1):

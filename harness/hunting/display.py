@@ -12,16 +12,18 @@ from threading import Event, Thread
 from rich.console import Console
 
 from checkers.labels import label
+from harness.campaigns import caveats
 from harness.campaigns.display import announce
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
-from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
+from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures
 from harness.campaigns.tally import Tally
-from harness.campaigns.workload_totals import caveat_lines, overall, workload_lines
+from harness.campaigns.workload_totals import overall, workload_lines
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace
+from harness.limitations import full_lines
 from nemeses.phrases import count
 from splitbrain_io.console import detail
 from splitbrain_io.progress import status_line
@@ -48,9 +50,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         *([reached.points.summary] if reached.points else []),
         *([short.points_summary] if short.points_summary else []),
         *workload_lines(reached.by_workload),
-        *caveat_lines(reached.by_workload, is_hunt=True),
-        *warnings(long),
-        *_dropped(reached),
+        *full_lines(caveats.limitations(entries, reached)),
     ]
     if reached.unreached:
         summary += ["not tested by any run:", *(f"  {line}" for line in reached.unreached)]
@@ -58,7 +58,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
 
 
 def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -> list[str]:
-    """Return the first of ``lines``: the verdict counts, their reasons, and the workloads that were skipped."""
+    """Return the first of ``lines``: the verdict counts and their reasons."""
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
@@ -70,9 +70,8 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
             f"{total.unknown + short.unknown:,} unknown"
         )
         counts = [both]
-    unfinished = [reached.first_pass.summary] if reached.first_pass else []
     late = {entry.sign for entry in entries if entry.is_liveness}
-    return [*counts, *_kinds(long, short, late), *doubts(reached), *_skipped(reached), *unfinished]
+    return [*counts, *_kinds(long, short, late)]
 
 
 def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:
@@ -92,28 +91,6 @@ def coverage(reached: Tried) -> str:
         f"{workloads} of {len(reached.workloads)} workloads, "
         f"{shapes} of {len(reached.shapes)} fault variants took effect"
     )
-
-
-def doubts(reached: Tried) -> list[str]:
-    """Return the lines that matter whatever the result: unconfirmed failures, and a lack of CPU."""
-    starved = [reached.starvation.summary] if reached.starvation else []
-    return [*(f"unconfirmed failure: {line}" for line in reached.unconfirmed), *starved]
-
-
-def gaps(reached: Tried) -> list[str]:
-    """Say what the hunt could not test, with the commonest cause of unknown short runs."""
-    unknowns = reached.short.unknowns.values() if reached.short else ()
-    commonest = sorted(unknowns, key=lambda reason: -reason.runs)[:1]
-    undecided = [f"{count(one.runs, 'short run')} unknown, such as: {one.why}" for one in commonest]
-    return [*_skipped(reached), *_dropped(reached), *undecided]
-
-
-def _skipped(reached: Tried) -> list[str]:
-    return [f"skipped the workload {name}: {why}" for name, why in reached.skipped.items()]
-
-
-def _dropped(reached: Tried) -> list[str]:
-    return [f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:

@@ -280,8 +280,7 @@ class RealScheduler(Scheduler):
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried])
-        found = tried(space, runs, self.short)
-        found.dropped = dict(self._risky.dropped)
+        found = tried(space, runs, self.short, self._risky.dropped)
         found.points = sweeps.coverage(space, self.directory)
         if (left := self._pass.unfinished) and not self.has_failed and self._bounds.runs is None:
             specs = [first_pass.spec_of(self.space, run, self._seed) for run in left]

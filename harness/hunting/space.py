@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from textwrap import shorten
@@ -26,6 +26,9 @@ from harness.campaigns.recovery_calibration import (
 )
 from harness.campaigns.workload_totals import add_totals
 from harness.errors import UsageError
+from harness.hunting import missing_faults
+from harness.hunting.missing_faults import Obstacle
+from harness.limitations import Kind, Limitation
 from harness.planning.maintenance import is_maintenance
 from harness.planning.plan import checked, is_valid, looked_up
 from harness.planning.promises import is_claimed
@@ -81,6 +84,8 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """the groups and nodes that ``nemesis`` may name"""
     unfit: dict[str, str] = {}
     """fault type or variant -> why it does not apply to the system"""
+    missing: dict[str, Obstacle] = {}
+    """the fault types and variants that apply, but lack root, a package or a declaration"""
     leads: list[Lead] = []
     """the failures that trials and the calibration saw"""
     stated: frozenset[str] = frozenset()
@@ -143,10 +148,13 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
     if base.upgrade_from is not None and not rolls_back(system):
         unfit[f"{upgrade.NAME}:{upgrade.ROLLBACK}"] = UNCLAIMED
     may_lose = None if "may_fail" in system.stated else 0
-    faults = _faults(one, {*unfit, *_by_name_only(system)})
+    wanted = _wanted(one, {*unfit, *_by_name_only(system)})
+    faults = _offered(one, wanted)
     if _declares_no_drift(system, faults):
         unfit[DRIFT] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(base, served, faults, may_lose, unfit=unfit)
+    if not nemesis:
+        space = replace(space, missing=_missing(one, wanted, faults))
     if skipped and not faults:
         raise UsageError("hunt: the promise `skip_faults` leaves no fault to inject")
     if (
@@ -226,26 +234,54 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER, FULL_COW}
 
 
-def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:
-    """Return the faults that the environment offers, without the ``unfit`` ones."""
+def _wanted(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:
+    """Return the variants of each fault type that a hunt injects where it can, without the ``unfit`` ones."""
     moot = OF_SEVERAL if one.nodes == 1 else ()
-    faults: dict[str, list[str]] = {}
+    wanted: dict[str, list[str]] = {}
     for name in (name for name in nemeses.names() if name not in unfit):
         skipped = () if is_upgrade(name) and not one.simulated else moot  # one node has rolling upgrades too
         shapes = (f"{name}:{s.name}" for s in nemeses.get(name).shapes if s.weight and s.name not in skipped)
-        if possible := [shape for shape in shapes if shape not in unfit and runnable(one, nemesis=[shape])]:
+        wanted[name] = [shape for shape in shapes if shape not in unfit]
+    return wanted
+
+
+def _offered(one: RunSpec, wanted: Mapping[str, list[str]]) -> dict[str, list[str]]:
+    """Return those of the ``wanted`` faults that the environment offers."""
+    faults: dict[str, list[str]] = {}
+    for name, shapes in wanted.items():
+        if possible := [shape for shape in shapes if runnable(one, nemesis=[shape])]:
             faults[name] = possible
     return faults
 
 
-def never_generated(space: SearchSpace) -> list[str]:
-    """Name the faults that exist but do not apply to the system, in one line for each reason."""
-    named = {*space.faults, *(shape for shapes in space.faults.values() for shape in shapes)}
+def _missing(
+    one: RunSpec, wanted: Mapping[str, list[str]], offered: Mapping[str, list[str]]
+) -> dict[str, Obstacle]:
+    """Return the ``wanted`` faults that the user could enable. A type stands for its variants if none is offered."""
+    absent = [
+        shape for name, shapes in wanted.items() for shape in shapes if shape not in offered.get(name, ())
+    ]
+    missing: dict[str, Obstacle] = {}
+    for variant, obstacle in missing_faults.obstacles(one, absent).items():
+        family = variant.partition(":")[0]
+        name = variant if family in offered else family
+        earlier = missing.get(name, obstacle)
+        remedies = dict.fromkeys([*earlier.remedies, *obstacle.remedies])
+        missing[name] = Obstacle(earlier.why, tuple(remedies))
+    return missing
+
+
+def never_generated(space: SearchSpace) -> list[Limitation]:
+    """Name the faults that were left out on purpose or do not apply, in one limitation for each reason."""
+    named = {*space.faults, *space.missing, *(shape for shapes in space.faults.values() for shape in shapes)}
     reasons: dict[str, list[str]] = {}
     for name, why in (space.unfit | _left_out(space)).items():
         if name not in named:
             reasons.setdefault(why, []).append(name)
-    return [f"{_some(names)}: never generated, because {why}" for why, names in reasons.items()]
+    return [
+        Limitation(Kind.INAPPLICABLE, f"{_some(names)}: never generated, because {why}", names=tuple(names))
+        for why, names in reasons.items()
+    ]
 
 
 def _left_out(space: SearchSpace) -> dict[str, str]:
@@ -385,8 +421,43 @@ def _untested_by(short: ShortRuns) -> list[str]:
     ]
 
 
-def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None = None) -> Tried:
-    """Count how many runs tested each workload and fault, and list those that remain untested."""
+def _unreached(
+    space: SearchSpace, judged: Mapping[str, int], effective: Mapping[str, int], decided: Container[str]
+) -> Iterator[Limitation]:
+    """Yield the workloads without a verdict, and the faults that were not tried or never took effect."""
+    if unjudged := [name for name, runs in judged.items() if not runs]:
+        yield Limitation(Kind.UNREACHED, f"workloads: {', '.join(unjudged)}", names=tuple(unjudged))
+    if space.turns and not space.base.functions:
+        subject, remedy = "requests and data: only health was checked", "add drivers and checks with --checks"
+        yield Limitation(Kind.UNREACHED, subject, remedy, names=("requests and data",))
+    if waiting := [turn for turn in space.turns if turn not in decided]:
+        yield Limitation(Kind.UNREACHED, ", ".join(waiting), names=tuple(waiting))
+    for family, shapes in space.faults.items() if not space.turns else ():
+        if missed := [shape.partition(":")[2] for shape in shapes if not effective[shape]]:
+            which = "all variants" if len(missed) == len(shapes) else ", ".join(missed)
+            yield Limitation(Kind.UNREACHED, f"{family}: {which}", names=(family,))
+
+
+def _uninjected(space: SearchSpace, dropped: Mapping[str, str]) -> list[Limitation]:
+    """Return the one limitation for all faults that apply but could not be injected, if there are any."""
+    unstartable = {
+        name: Obstacle(why, (f"make the nodes start with {name} faults enabled",))
+        for name, why in dropped.items()
+    }
+    missing = space.missing | unstartable
+    return [missing_faults.limitation(missing, space.system.promises.skip_faults)] if missing else []
+
+
+def tried(
+    space: SearchSpace,
+    entries: Iterable[Entry],
+    short: ShortRuns | None = None,
+    dropped: Mapping[str, str] = {},
+) -> Tried:
+    """Count how many runs tested each workload and fault, and list those that remain untested.
+
+    ``dropped`` has the reason for each fault type under which the system did not start.
+    """
     judged = dict.fromkeys(space.workloads, 0)
     effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     effective |= {TAMPER: 0} if tampers(space) else {}
@@ -409,28 +480,22 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
         for recorded, counts in entry.shapes.items():
             if (shape := chosen_by.get(recorded, recorded)) in effective:
                 effective[shape] += counts.effective
-    unjudged = [name for name, runs in judged.items() if not runs]
-    unreached = [f"workloads: {', '.join(unjudged)}"] if unjudged else []
-    if space.turns and not space.base.functions:
-        unreached.append("requests and data: only health was checked; add drivers and checks with --checks")
-    if waiting := [turn for turn in space.turns if turn not in decided]:
-        unreached.append(", ".join(waiting))
-    for family, shapes in space.faults.items() if not space.turns else ():
-        missed = [shape.partition(":")[2] for shape in shapes if not effective[shape]]
-        if len(missed) == len(shapes):
-            unreached.append(f"{family}: all variants")
-        elif missed:
-            unreached.append(f"{family}: {', '.join(missed)}")
-    unreached += _untested_by(short) if short is not None else []
+    others = _untested_by(short) if short is not None else []
     if changes and not any(changes):
-        unreached.append("a leader change")
-    unreached += never_generated(space)
+        others.append("a leader change")
+    notes = [
+        *_unreached(space, judged, effective, decided),
+        *(Limitation(Kind.UNREACHED, text) for text in others),
+        *never_generated(space),
+    ]
     short = short if short is not None and short.runs else None
     return Tried(
         workloads=judged,
         shapes=effective,
         leader_changes=sum(changes),
-        unreached=unreached,
+        unreached=[note.text for note in notes],
+        limitations=[*_uninjected(space, dropped), *notes],
+        dropped=dict(dropped),
         short=short,
         by_workload=totals,
     )

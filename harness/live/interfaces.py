@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.live import remedies
 from harness.live.faults import faketime, lazyfs
 from harness.live.links import packets
 from harness.live.third_party import namespaces, points
@@ -47,11 +48,16 @@ def _no_fake_clock(subject: Subject) -> str:
         return ""
     if faketime.library() is None:
         return faketime.MISSING
+    return next(filter(None, map(faketime.refusal, _clock_programs(subject))), "")
+
+
+def _clock_programs(subject: Subject) -> list[str]:
+    """Return the programs whose clocks a fault must set. An empty name stands for those that were not declared."""
     spec = subject.spec
     programs = [spec.bin or ""] if subject.adapter is None else list(subject.adapter.clocks(subject.config))
     if spec.version is not None:
         programs = [name and Version(spec.version).program(name) for name in programs]
-    return next(filter(None, map(faketime.refusal, programs)), "")
+    return programs
 
 
 def _no_clock_in_container(subject: Subject) -> str:
@@ -70,11 +76,25 @@ def _no_maintenance(subject: Subject) -> str:
 
 
 IF_MAINTAINED = Condition("`maintenance`", _no_maintenance)
-ROOT = Condition("root", _no_namespaces)
-ROOT_AND_TUN = Condition("root", _no_packet_relay)
-TUN = Condition("TUN", lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun")
-LIBFAKETIME = Condition("libfaketime", _no_fake_clock, on_demand=True)
-FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True)
+ROOT = Condition("root", _no_namespaces, remedies=lambda _: remedies.for_namespaces())
+ROOT_AND_TUN = Condition(
+    "root", _no_packet_relay, remedies=lambda _: [*remedies.for_namespaces(), *remedies.for_tun()]
+)
+TUN = Condition(
+    "TUN",
+    lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun",
+    remedies=lambda _: remedies.for_tun(),
+)
+LIBFAKETIME = Condition(
+    "libfaketime",
+    _no_fake_clock,
+    on_demand=True,
+    remedies=lambda subject: remedies.for_clocks(_clock_programs(subject)),
+)
+LIBFAKETIME_AND_HOOK = Condition(
+    "libfaketime, `clock`", _no_clock_in_container, on_demand=True, remedies=remedies.for_clocks_in_containers
+)
+FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True, remedies=lambda _: remedies.for_fuse())
 SECCOMP = Condition("seccomp", lambda _: points.missing(), on_demand=True)
 
 _EVERYWHERE: dict[Interface, Condition] = {
@@ -160,7 +180,7 @@ THIRD_PARTY_CONTAINERS = Support(
         CablePort: ALWAYS,
         UpgradePort: IF_UPGRADED,
         MaintenancePort: IF_MAINTAINED,
-        ClockPort: Condition("libfaketime, `clock`", _no_clock_in_container, on_demand=True),
+        ClockPort: LIBFAKETIME_AND_HOOK,
         DataPort: ALWAYS,
         MembershipPort: IF_DECLARED,
         ClientPort: ALWAYS,

@@ -114,6 +114,16 @@ def is_valid(spec: RunSpec) -> bool:
     return True
 
 
+def can_schedule(planned: Plan, fault: str) -> bool:
+    """Return whether the run's nodes and roles allow a fault, whether or not its environment can inject it."""
+    spec = msgspec.structs.replace(planned.spec, nemesis=[fault])
+    try:
+        _planned_faults(msgspec.structs.replace(planned, spec=spec), Streams(spec.seed), swarm=0)
+    except (UsageError, ValueError):
+        return False
+    return True
+
+
 def checked(spec: RunSpec) -> Plan:
     """Resolve and validate ``spec``, and return a plan with an empty fault schedule. Raises UsageError."""
     planned = looked_up(spec)

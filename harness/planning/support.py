@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import msgspec
 
@@ -34,6 +34,11 @@ class Condition(msgspec.Struct, frozen=True):
     """returns why a run does not meet the condition, or "" if it does"""
     on_demand: bool = False
     """whether the interface changes how nodes start, so that a cluster has it only if the run's faults use it"""
+    remedies: Callable[[Subject], Sequence[str]] = lambda _: ()
+    """Returns the steps by which the user can meet the condition, such as ``run as root``.
+
+    There are none if the faults cannot apply to the system, or if this machine can never inject them.
+    """
 
 
 ALWAYS = Condition()
@@ -73,6 +78,15 @@ class Support(msgspec.Struct, frozen=True):
         selected = [shape] if shape else [one for one in family.shapes if one.weight and not one.by_name]
         used = dict.fromkeys(interface for one in selected for interface in family.interfaces(one))
         return self.missing(subject, used or family.uses)
+
+    def remedies(self, subject: Subject, family: Family, shape: Shape) -> list[str]:
+        """Return the steps that would let the run have a variant; none if it can have it already, or never can."""
+        used = family.interfaces(shape)
+        if nemeses.listed_name(family, shape) in _excluded(subject) or not self.interfaces.keys() >= {*used}:
+            return []
+        conditions = [self.interfaces[interface] for interface in used]
+        steps = [condition.remedies(subject) for condition in conditions if condition.obstacle(subject)]
+        return [step for some in steps for step in some] if all(steps) else []
 
     def faults(self, subject: Subject) -> frozenset[str]:
         """Name the built-in faults that the run could have."""

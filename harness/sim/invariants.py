@@ -35,6 +35,8 @@ class _Violation(NamedTuple):
 
     why: str
     source: dict[str, str]
+    raised: str = ""
+    """the type of the exception, if the invariant raised one that is no failed assertion"""
 
 
 class Invariants:
@@ -128,7 +130,7 @@ class Invariants:
                 self._declared = [other for other in self._declared if other is not declared]
                 read = declared.declaration.read
                 self._report(
-                    step.node, declared.declaration, _Violation(_raised(read, e).why, _definition(read))
+                    step.node, declared.declaration, _raised(read, e)._replace(source=_definition(read))
                 )
 
     def _check_stepwise(self, node: str, core: Core, event: Any, effects: list[Any], now: Now) -> None:
@@ -177,7 +179,10 @@ class Invariants:
         name = getattr(invariant, "__name__", type(invariant).__name__)
         world, only = self._world, self._world.only
         world.only = only and "invariant"  # a trace that takes only crashes takes this failure too
-        world.trace(node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source})
+        raised = {"raised": violation.raised} if violation.raised else {}
+        world.trace(
+            node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source, **raised}
+        )
         world.only = only
 
     def conclude(self) -> None:
@@ -201,7 +206,8 @@ def _violation(invariant: Callable[..., object], *given: object) -> _Violation |
 
 def _raised(invariant: object, error: Exception) -> _Violation:
     if not isinstance(error, AssertionError):
-        return _Violation(f"the invariant raised {type(error).__name__}: {error}", _definition(invariant))
+        kind = type(error).__name__
+        return _Violation(f"the invariant raised {kind}: {error}", _definition(invariant), kind)
     frames = traceback.walk_tb(error.__traceback__)
     *_, (frame, line) = (place for place in frames if "__tracebackhide__" not in place[0].f_locals)
     why = str(error).partition("\n")[0]  # pytest adds lines with memory addresses

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from harness.errors import UsageError
-from harness.live import guest_kernel, interfaces
+from harness.live import guest_kernel, interfaces, remedies
 from harness.live.faults import lazyfs
 from harness.live.processes import environment as own_processes
 from harness.live.third_party import namespaces, processes
@@ -33,12 +33,16 @@ def _no_network_programs(subject: Subject) -> str:
     return f"the guest needs {', '.join(missing)} (Debian: iproute2, iptables, util-linux)" if missing else ""
 
 
-_NETWORK_PROGRAMS = Condition("iptables", _no_network_programs)
+_NETWORK_PROGRAMS = Condition(
+    "iptables", _no_network_programs, remedies=lambda _: [remedies.NETWORK_PACKAGES]
+)
 _IN_GUEST = {
     interfaces.ROOT: _NETWORK_PROGRAMS,
     interfaces.ROOT_AND_TUN: _NETWORK_PROGRAMS,
     interfaces.SECCOMP: ALWAYS,
-    interfaces.FUSE: Condition("mfusepy", lambda _: lazyfs.missing_programs()),
+    interfaces.FUSE: Condition(
+        "mfusepy", lambda _: lazyfs.missing_programs(), remedies=lambda _: remedies.for_fuse_programs()
+    ),
 }
 """a condition of local processes -> what remains of it in the guest, which has root and its own kernel"""
 

@@ -23,6 +23,7 @@ from harness.gating.real.changed_files import IGNORED_FILE
 from harness.gating.real.rare_failures import made_frequent
 from harness.gating.real.runs import Runs
 from harness.gating.real.subject import Subject
+from harness.limitations import LESS_LOAD, MORE_TIME, Kind, Limitation
 from harness.planning.guest import with_timing
 from nemeses.phrases import count, listing
 
@@ -35,7 +36,7 @@ TEXTS = {
     "new": "New failure: {}.",
     "old": "The base has this failure too, so it does not stop the change: {}.",
     "starved": "A run that lacked CPU time failed, but none of its repetitions did: {}.",
-    "undecided": "This failure may be new, and needs more --minutes: {}.",
+    "undecided": "This failure may be new: {}.",
 }
 OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop the change: {}."
 
@@ -104,13 +105,18 @@ class Attribution(Experiment):
         cases = dict.fromkeys(cases)
         answer.findings += map(self._finding, cases)
         if any(self.origin(case) == "old" or self.is_accepted(case) for case in cases):
-            answer.weak.append(OLD_FAILURES)
+            answer.limitations.append(OLD_FAILURES)
         if any(self.origin(case) == "starved" for case in cases):
-            answer.weak.append("a run that lacked CPU time failed; run the gate on a less busy machine")
-        if still_open := list(dict.fromkeys(case.failure.sign for case in cases if self.is_open(case))):
-            answer.undecided = (
-                f"a run failed with {listing(still_open)}, which could not be attributed to either version"
+            answer.limitations.append(
+                Limitation(Kind.BUSY_MACHINE, "a run that lacked CPU time failed", LESS_LOAD)
             )
+        if still_open := [case for case in cases if self.is_open(case)]:
+            signs = list(dict.fromkeys(case.failure.sign for case in still_open))
+            subject = f"a run failed with {listing(signs)}, which could not be attributed to either version"
+            if all(map(self._may_accept, still_open)):
+                answer.limitations.append(Limitation(Kind.UNATTRIBUTED, subject))
+            else:
+                answer.limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
 
     def _finding(self, case: Case) -> Finding:
         origin = self.origin(case)

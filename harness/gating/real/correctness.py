@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from functools import partial
+from itertools import islice
 from threading import Event
 
 from msgspec.structs import replace
@@ -23,11 +24,13 @@ from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
+from harness.gating.real.subject import HUNT_SHARE
 from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.orchestration import open_runner
 from harness.hunting.real_recipes import OF_A_GATE
 from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.scheduler import Bounds, Goal
+from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from harness.storage.store import Store
 from nemeses import registry as nemeses
@@ -38,8 +41,6 @@ RUNS_MIN = 2
 """how many runs with effective faults need a verdict, however short the budget is"""
 START_S = 30.0
 """the next run may take this much longer than twice the last"""
-HUNT_SHARE = 0.5
-"""the least share of the budget in which the hunt has clusters"""
 
 
 class RealHunt:
@@ -52,7 +53,9 @@ class RealHunt:
         self._inquiry = inquiry
         self._bench = bench
         self.runs: list[Run] = []
-        self._weak: list[str] = []
+        self._limitations: list[Limitation] = []
+        self._waited_s = 0.0
+        """for how long it was left without a cluster"""
         space = bench.prepared.space
         space = replace(space, base=bench.subject.marked(space.base))
         bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
@@ -95,7 +98,8 @@ class RealHunt:
             for run in self._bench.runs.execute(specs, PAIR, 1):
                 self._add(run)
                 if run.unknown and not self._bench.has_failed:
-                    self._weak.append(f"the run {run.directory.name} had no verdict; run the gate again")
+                    subject = f"the run {run.directory.name} had no verdict"
+                    self._limitations.append(Limitation(Kind.RUN_MISSING, subject, "run the gate again"))
         if self._bench.has_failed or not self._bench.runs.has_time():
             self._runner.finish()
             return
@@ -107,6 +111,7 @@ class RealHunt:
 
     def _make_up_for(self, waited_s: float) -> None:
         """Extend the hunt so that it keeps its share. A quarter of the extra time stays for attribution."""
+        self._waited_s += waited_s
         owed_s, self._spare_s = waited_s - self._spare_s, max(0.0, self._spare_s - waited_s)
         latest = self._bench.runs.until - self._bench.subject.floor.extra_s / 4
         added_s = max(0.0, min(owed_s, latest - self._until))
@@ -125,7 +130,7 @@ class RealHunt:
     def _wanted_s(self) -> float:
         """Return the extra time for work without which the change cannot pass. A quarter stays for attribution."""
         floor = self._bench.subject.floor
-        is_below_floor = floor.is_required and (self._untried() or self._valid < floor.runs)
+        is_below_floor = (floor.requires_fault_runs and self._untried()) or self._valid < floor.runs
         if self._valid and self._checked >= RUNS_MIN and not is_below_floor:
             return 0.0
         own_s = self.scheduler.within_s() - self._extra_time.granted_s
@@ -186,11 +191,11 @@ class RealHunt:
         )
         if self._bench.is_rejected:
             skipped.add_early_end(answer)
-            answer.undecided = next(self._doubts(), "")
+            answer.limitations += islice(self._doubts(), 1)
         elif not self._bench.has_failed:
-            answer.undecided = next(self._doubts(), "")
-            self._check_floor(answer)
-        answer.weak += self._weak
+            answer.limitations += islice(self._doubts(), 1)
+            answer.limitations += self._below_floor()
+        answer.limitations += self._limitations
         answer.tolerated = tolerated_by(state.tried)
         if base := self._bench.base_failure:
             nodes = count(base.spec.nodes, "node")
@@ -202,30 +207,32 @@ class RealHunt:
         self._bench.attribution.report(self._bench.cases, answer)
         return answer
 
-    def _check_floor(self, answer: Answer) -> None:
-        floor, hunted_s = self._bench.subject.floor, time.monotonic() - self._began
+    @property
+    def _hunted_s(self) -> float:
+        return time.monotonic() - self._began - self._waited_s
+
+    def _below_floor(self) -> Iterator[Limitation]:
+        floor = self._bench.subject.floor
         if untried := self._untried():
             share = 1 - len(untried) / len(self._fault_types())
-            what = f"fewer than {count(floor.fault_runs, 'run')}" if floor.fault_runs > 1 else "no run"
-            floor.missed(answer, f"{what} tried {listing(untried)}", share, hunted_s)
-        elif self._valid < floor.runs:
-            what = f"only {self._valid} of the required {floor.runs} runs were valid"
-            floor.missed(answer, what, self._valid / floor.runs, hunted_s)
+            runs = f"fewer than {count(floor.fault_runs, 'run')}" if floor.fault_runs > 1 else "no run"
+            what = f"{runs} tried {listing(untried)}"
+            yield floor.shortfall(what, share, self._hunted_s, is_required=floor.requires_fault_runs)
+        yield from floor.lack_of_runs(self._valid, self._hunted_s)
 
-    def _doubts(self) -> Iterator[str]:
+    def _doubts(self) -> Iterator[Limitation]:
         state = self._runner.state
-        yield from (entry.why for entry in state.runs if entry.failed or entry.refused)
-        yield from state.tried.unconfirmed if state.tried else ()
+        yield from (Limitation(Kind.NO_VERDICT, run.why) for run in state.runs if run.failed or run.refused)
+        unconfirmed = state.tried.unconfirmed if state.tried else []
+        yield from (Limitation(Kind.UNCONFIRMED, failure) for failure in unconfirmed)
         unknown = [run.unknown for run in self.runs if run.unknown]
         if 2 * len(unknown) > len(self.runs):
-            yield f"most runs had no verdict, such as: {unknown[0]}"
+            yield Limitation(Kind.NO_VERDICT, f"most runs had no verdict, such as: {unknown[0]}")
         if self._checked < RUNS_MIN:
-            advice = self._bench.subject.floor.advice(
-                self._checked / RUNS_MIN, time.monotonic() - self._began
-            )
-            yield f"{count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}; {advice}"
+            what = f"{count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+            yield self._bench.subject.floor.shortfall(what, self._checked / RUNS_MIN, self._hunted_s)
         if not self._valid:
-            yield "no run was valid in the search for failures"
+            yield Limitation(Kind.NO_VERDICT, "no run was valid in the search for failures")
 
 
 def _tried_types(entry: Entry) -> set[str]:

@@ -18,6 +18,7 @@ from harness.gating.acceptance import Acceptance
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.cost_trials import (
     HEADINGS,
+    MORE_TIME_OR_TOLERANCE,
     UNDECIDED,
     WORSE,
     Ended,
@@ -37,6 +38,7 @@ from harness.gating.setups import Setup
 from harness.gating.slowdowns import slowdowns
 from harness.hunting.load import PATIENCE_S
 from harness.hunting.space import SearchSpace
+from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.guest import natively
 from harness.planning.run_options import COUNT_SYNCS, SETTLING_S
 from harness.planning.spec import RunSpec
@@ -122,8 +124,11 @@ def answer(
         ranking = ranked(result._replace(rejections=rejections) for result in worse)
         found.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
     if len(trial.served) < PAIRS_MIN:
-        trouble = trial.stall(0) or trial.stall(1) or "time ran out; allow more --minutes"
-        found.undecided = f"a pass needs {PAIRS_MIN} pairs of runs, but {trouble}"
+        needed = f"a pass needs {PAIRS_MIN} pairs of runs"
+        if stall := trial.stall(0) or trial.stall(1):
+            found.limitations = [Limitation(Kind.NOT_COMPARABLE, f"{needed}, but {stall}")]
+        else:
+            found.limitations = [Limitation(Kind.TOO_FEW_RUNS, f"{needed}, but time ran out", MORE_TIME)]
     return found
 
 
@@ -178,11 +183,11 @@ def _answer(trial: _RealTrial, under_kills: Sequence[Pair]) -> Answer:
         found.table.append(
             [result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"]
         )
-    for result in results:
-        if result.outcome == UNDECIDED and _looks_worse(result):
-            found.undecided = (
-                f"the {result}, which may be chance; allow more --minutes, or change the tolerance"
-            )
-        elif result.outcome == UNDECIDED:
-            found.weak.append(f"the {METRICS[result.metric].words} varied too much to rule out a slowdown")
+    unsure = [result for result in results if result.outcome == UNDECIDED]
+    for result in filter(_looks_worse, unsure):
+        subject = f"the {result}, which may be chance"
+        found.limitations.append(Limitation(Kind.COST_UNDECIDED, subject, MORE_TIME_OR_TOLERANCE))
+    if varied := [METRICS[result.metric].words for result in unsure if not _looks_worse(result)]:
+        subject = f"the {listing(varied, len(varied))} varied too much to rule out a slowdown"
+        found.limitations.append(Limitation(Kind.COST_UNMEASURED, subject, MORE_TIME))
     return found

@@ -19,6 +19,7 @@ from harness.hunting import bare_quorums
 from harness.hunting.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.first_runs import telling
 from harness.hunting.space import runnable
+from harness.limitations import Kind, Limitation
 from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
 from harness.storage import logs
@@ -135,14 +136,21 @@ class Deployments:
             answer.summary += (
                 " Catching up between versions after a partition was not tested in both directions."
             )
-        for name, run in self._runs.items():
-            if run.unknown:
-                answer.undecided = f"{_words(name, run)} could not be checked: {run.unknown}"
-            elif run.anomalies and self._bench.has_new_failure and not self._cases:
-                answer.undecided = f"{_words(name, run)} failed, but so does the new version alone"
+        answer.limitations += list(self._doubts())[-1:]
         self._bench.attribution.report(self._cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
+
+    def _doubts(self) -> Iterator[Limitation]:
+        for name, run in self._runs.items():
+            if run.unknown:
+                yield Limitation(
+                    Kind.NOT_COMPARABLE, f"{_words(name, run)} could not be checked: {run.unknown}"
+                )
+            elif run.anomalies and self._bench.has_new_failure and not self._cases:
+                yield Limitation(
+                    Kind.UNATTRIBUTED, f"{_words(name, run)} failed, but so does the new version alone"
+                )
 
 
 def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:

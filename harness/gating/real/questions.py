@@ -21,16 +21,17 @@ from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEM
 from harness.gating.real import costs, tested
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
-from harness.gating.real.correctness import HUNT_SHARE, RealHunt
+from harness.gating.real.correctness import RealHunt
 from harness.gating.real.deployment import Deployments
 from harness.gating.real.first_runs import FirstRuns
 from harness.gating.real.runs import CLUSTERS_MAX, PAIR, Runs, Workers
-from harness.gating.real.subject import Subject
+from harness.gating.real.subject import HUNT_SHARE, Subject
 from harness.gating.shipment import Remote
 from harness.hunting import load
 from harness.hunting.first_runs import telling
 from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.space import SearchSpace, never_generated
+from harness.hunting.space import SearchSpace
+from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from harness.storage.provenance import own_files
@@ -56,7 +57,7 @@ class RealQuestions:
     def __post_init__(self) -> None:
         self._until = time.monotonic() + self.subject.seconds
         self._seconds: dict[str, float] = {}
-        self._weak: list[str] = []
+        self._limitations: list[Limitation] = []
         self._copies: Copies | None = None
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
@@ -74,7 +75,7 @@ class RealQuestions:
                 slower = self._beside(hunt, bench, deployments, tolerances)
         bench.observe([*bench.runs.ended, *hunt.runs])
         answers = {CORRECT: hunt.answer()}
-        answers[CORRECT].weak += self._weak
+        answers[CORRECT].limitations += self._limitations
         if subject.evidence and subject.evidence.of_test():
             answers[CHECKED] = tested.of_edited_tests(subject.evidence)
         if bench.base_failure:
@@ -164,9 +165,8 @@ class RealQuestions:
             return skipped.base_fails()
         if space.system.is_application and not space.base.drivers:
             summary = "Without drivers there are no operations to measure; add some with --checks."
-            return Answer(
-                summary=summary, skipped=True, weak=["no requests were sent; add drivers with --checks"]
-            )
+            lack = Limitation(Kind.RUN_MISSING, "no requests were sent", "add drivers with --checks")
+            return Answer(summary=summary, skipped=True, limitations=[lack])
         seconds = COSTS_SHARE * self.subject.seconds
         if bench.runs.machine.limit >= 2 * PAIR:
             left_s = self._until - time.monotonic()
@@ -180,14 +180,7 @@ class RealQuestions:
         runs = [*hunt.runs, *bench.runs.ended]
         of_change = [run for run in runs if run.spec.upgrade_from is None]
         tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
-        return tested.answer(
-            self.subject,
-            tried,
-            runs,
-            self.directory,
-            required=required,
-            inapplicable=never_generated(hunt.scheduler.space),
-        )
+        return tested.answer(self.subject, tried, runs, self.directory, required=required)
 
     def _bench(self, pool: Workers) -> Bench:
         subject = self.subject
@@ -216,9 +209,8 @@ class RealQuestions:
             return attempt(replace(spec, version=self.subject.base), self._until)
         except UsageError as e:
             self._indented(one_line(f"trying the change, because this failed on the base: {e}"))
-        self._weak.append(
-            "the workloads were found on the change, so one that it breaks may be left out; use --workload"
-        )
+        subject = "the workloads were found on the change, so one that it breaks may be left out"
+        self._limitations.append(Limitation(Kind.NOT_SEPARATED, subject, "use --workload"))
         return attempt(spec, self._until)
 
     def _prepared(self) -> Prepared:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from harness.gating.floor import Floor
+from harness.gating.floor import FAULT_RUNS, Floor
 from harness.gating.real.builds import Build, Order
 from harness.gating.real.evidence import Evidence
 from harness.gating.real.marks import Marks
@@ -17,6 +17,8 @@ from harness.planning.versions import is_stack
 from nemeses.fault import Fault
 
 MINUTES, STACK_MINUTES = 10.0, 30.0
+HUNT_SHARE = 0.5
+"""the least share of the budget in which the hunt has clusters"""
 
 
 @dataclass(frozen=True)
@@ -30,7 +32,7 @@ class Choices:
     clusters: int | None = None
     minutes: float | None = None
     min_runs: int | None = None
-    min_fault_runs: int = 1
+    min_fault_runs: int | None = None
 
 
 @dataclass
@@ -63,7 +65,15 @@ class Subject:
     def floor(self) -> Floor:
         usual = STACK_MINUTES if is_stack(self.spec) else MINUTES
         minutes = self.choices.minutes or usual
-        return Floor(self.choices.min_runs or 0, self.choices.min_fault_runs, 60 * minutes, minutes >= usual)
+        fault_runs = self.choices.min_fault_runs
+        return Floor(
+            runs=self.choices.min_runs or 0,
+            fault_runs=FAULT_RUNS if fault_runs is None else fault_runs,
+            budget_s=60 * minutes,
+            requires_runs=True,
+            requires_fault_runs=fault_runs is not None or minutes >= usual,
+            hunt_share=HUNT_SHARE,
+        )
 
     @property
     def seconds(self) -> float:

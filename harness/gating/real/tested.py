@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from harness.campaigns.hunt_coverage import Tried
@@ -11,25 +11,15 @@ from harness.gating.answers import Answer, Finding, Place
 from harness.gating.real.evidence import Evidence
 from harness.gating.real.runs import Run
 from harness.gating.real.subject import Subject
+from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having
 from harness.planning.upgrades import is_upgrade
 from nemeses.phrases import listing
 
 FILES_MAX = 3
 
 
-def answer(
-    subject: Subject,
-    tried: Tried,
-    runs: Sequence[Run],
-    directory: Path,
-    *,
-    required: bool,
-    inapplicable: Sequence[str] = (),
-) -> Answer:
-    """``directory`` has the ``runs``. If the changed lines are ``required``, one that never ran fails the change.
-
-    ``inapplicable`` are the lines of ``tried.unreached`` about faults that the system cannot get.
-    """
+def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path, *, required: bool) -> Answer:
+    """``directory`` has the ``runs``. If the changed lines are ``required``, one that never ran fails the change."""
     if subject.marked_version and all(run.spec.version != subject.marked_version for run in runs):
         found = Answer(summary="The gate ended before it measured which changed lines ran.")
     else:
@@ -40,23 +30,36 @@ def answer(
     variants = f"{len(effective)} of {len(tried.shapes)} variants"
     found.brief = found.summary
     found.summary = f"Workloads: {workloads}. Faults: {types} ({variants}). {found.summary}"
-    unreached = [line for line in tried.unreached if not is_upgrade(line)]  # those have their own question
-    unreached = [line for line in unreached if line not in inapplicable]
-    if missing := [*unreached, *(f"{name}: {why}" for name, why in tried.dropped.items())]:
-        kinds = listing(list(dict.fromkeys(line.partition(":")[0] for line in missing)), FILES_MAX)
-        text = f"Not fully tested: {kinds}. If the change concerns these, allow more --minutes."
-        found.findings.append(Finding(text=text, level="warning", details=missing))
-    if reasons := [*inapplicable, *(f"{name}: {why}" for name, why in tried.skipped.items())]:
-        found.findings.append(
-            Finding(text="These faults and workloads do not apply:", level="note", details=reasons)
-        )
-    if unread := subject.evidence.unread() if subject.evidence else []:
-        found.weak.append(
-            f"no build, node or client was seen to read {listing(unread, FILES_MAX)}; review that by hand"
-        )
-        if subject.evidence and not subject.evidence.is_traced and subject.spec.has_local_processes:
-            found.weak.append("the nodes' modules could not be observed, which needs seccomp and Linux 5.19")
+    found.limitations += having(tried.limitations, Effect.WEAK)
+    found.limitations += _untried(tried)
+    found.limitations += (one for one in tried.limitations if one.kind is Kind.INAPPLICABLE)
+    found.limitations += _unread(subject)
     return found
+
+
+def _untried(tried: Tried) -> Iterator[Limitation]:
+    """Yield one warning for the workloads and faults that no run had. Upgrades have their own question."""
+    unreached = [one for one in tried.limitations if one.kind is Kind.UNREACHED]
+    unreached = [one for one in unreached if not any(map(is_upgrade, one.names))]
+    if unreached:
+        names = list(dict.fromkeys(name for one in unreached for name in one.names or [one.subject]))
+        yield Limitation(
+            Kind.UNTRIED,
+            f"not fully tested: {listing(names, FILES_MAX)}",
+            f"If the change concerns these, {MORE_TIME}",
+            names=tuple(names),
+            details=tuple(one.text for one in unreached),
+        )
+
+
+def _unread(subject: Subject) -> Iterator[Limitation]:
+    evidence = subject.evidence
+    if evidence is None or not (unread := evidence.unread()):
+        return
+    lack = f"no build, node or client was seen to read {listing(unread, FILES_MAX)}"
+    if not evidence.is_traced and subject.spec.has_local_processes:
+        lack += ", and observing the nodes' modules needs seccomp and Linux 5.19"
+    yield Limitation(Kind.NOT_EXERCISED, lack, "review that by hand", names=tuple(unread))
 
 
 def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
@@ -66,16 +69,19 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
         executed = marks.executed(directory)
         found = untested.answer(marks.edits, executed, required=required, run="run")
         if not executed:
-            found.weak.append(
-                "no node executed a changed statement; review the change by hand, or test it with a workload"
+            remedy = "review the change by hand, or test it with a workload"
+            found.limitations.append(
+                Limitation(Kind.NOT_EXERCISED, "no node executed a changed statement", remedy)
             )
         if subject.unmeasured:
             found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
     elif required:
-        found.undecided = (
+        lack = (
             "the gate cannot tell whether the changed lines ran, because it sees that only in Python functions "
-            "outside Compose; run it without --require-tested, and review the change by hand"
+            "outside Compose"
         )
+        remedy = f"run it without {REQUIRE_TESTED}, and review the change by hand"
+        found.limitations.append(Limitation(Kind.LINES_UNKNOWN, lack, remedy))
     return found
 
 
@@ -83,7 +89,8 @@ def of_edited_tests(evidence: Evidence) -> Answer:
     """List the changed files of the client and the checks."""
     shared = evidence.shared()
     answer = Answer(summary="The change edits files that the client or the checks use.", skipped=True)
-    answer.weak.append("the change edits the client or the checks; review those edits")
+    lack = Limitation(Kind.CHECKS_CHANGED, "the change edits the client or the checks", "review those edits")
+    answer.limitations.append(lack)
     for name in evidence.of_test():
         how = "both versions use its new content" if name in shared else "the base ran with its own"
         text = f"This file of the test is new or has changed, and {how}."

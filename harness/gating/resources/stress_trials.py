@@ -13,6 +13,7 @@ from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.stress_runs import measure_stress
 from harness.gating.resources.stress_setups import StressSetups
 from harness.gating.resources.troubles import BACKLOGS
+from harness.limitations import MORE_TIME, Kind, Limitation
 from nemeses.phrases import count
 
 
@@ -60,10 +61,11 @@ class StressTrials:
         """The trials that were needed but have no pair, for lack of time or because of an error."""
         return [trial for trial in self.all if (trial.wanted or trial.error) and not trial.pairs]
 
-    def weaknesses(self) -> list[str]:
+    def weaknesses(self) -> list[Limitation]:
         """Say why a pass is weak. The further setups are a sample, so only those that began count."""
         missing = sum(trial in self._usual or trial.begun > 0 for trial in self.unfinished)
-        return [f"costs were not measured in {count(missing, 'setup')} with faults"] if missing else []
+        subject = f"costs were not measured in {count(missing, 'setup')} with faults"
+        return [Limitation(Kind.COST_UNMEASURED, subject, MORE_TIME)] if missing else []
 
     def errors(self) -> list[Finding]:
         """Warn of the setups whose first pair ended in an error."""

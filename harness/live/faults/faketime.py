@@ -79,6 +79,16 @@ def refusal(binary: str) -> str:
     return _python_refusal() if is_python else why
 
 
+def is_bypassed_by(binary: str) -> bool:
+    """Return whether a program exists, and no version of libfaketime can control its clock."""
+    try:
+        path = Path(shutil.which(binary) or binary).absolute()
+        why, _ = _inspected(binary, path, path.stat().st_mtime_ns)
+    except (OSError, ValueError):
+        return False
+    return bool(why)
+
+
 @cache
 def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
     """Return why a program cannot load libfaketime, and whether it is Python's. Cached, as the file may be large."""

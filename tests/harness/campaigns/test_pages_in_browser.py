@@ -8,6 +8,7 @@ from harness.campaigns.html_report import campaign_report
 from harness.gating import reports
 from harness.gating.answers import Answer, Finding
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, Decision, Section
+from harness.limitations import Kind, Limitation
 from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.stored import CAUGHT, store
 from tests.harness.report import chromium
@@ -50,7 +51,11 @@ def gate_page(directory):
     stale = Finding(text="A stale read.", details=[LONG], source=LONG * 3)
     sections = [
         Section("raft", SLOWER, Answer(summary="Compared.", findings=[slower], table=table)),
-        Section("raft", DEPLOYABLE, Answer(summary="Upgraded.", undecided="too few upgrades")),
+        Section(
+            "raft",
+            DEPLOYABLE,
+            Answer(summary="Upgraded.", limitations=[Limitation(Kind.TOO_FEW_RUNS, "too few upgrades")]),
+        ),
         Section("raft", CORRECT, Answer(summary="Hunted.", findings=[stale])),
         Section(LONG, CORRECT, Answer(summary="Hunted.")),
     ]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 
-from harness.campaigns.journal_entry import Entry, warnings
+from harness.campaigns.caveats import limitations
+from harness.campaigns.journal_entry import Entry
 
 
 def valid(number: int, why: str, reason: str) -> Entry:
@@ -33,7 +34,7 @@ def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
         valid(3, "other", "no-takeover"),
         valid(4, "", ""),
     ]
-    assert [re.findall(r"\b\d+ valid|runs/\d+|one$", line) for line in warnings(entries)] == [
+    assert [re.findall(r"\b\d+ valid|runs/\d+|one$", one.line) for one in limitations(entries)] == [
         ["2 valid", "runs/1", "one"],
         ["1 valid", "runs/2", "one"],
     ]

@@ -13,7 +13,9 @@ import pytest
 import splitbrain
 from checkers.collections.sets import SetFull
 from checkers.result import Result, Tolerated, not_checked
-from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals, caveat_lines, workload_lines
+from harness.campaigns import caveats
+from harness.campaigns.hunt_coverage import Tried
+from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals, overall, workload_lines
 from harness.hunting.space import never_generated, search_space
 from harness.planning.spec import RunSpec
 from harness.report import run_report
@@ -100,16 +102,17 @@ def test_totals_add_up_by_workload() -> None:
     counts, guarantee = workload_lines(totals)
     assert mentions(counts, "g-set 10 of 20", "echo 0 of 10")
     assert mentions(guarantee, "g-set: Kept.")
-    tolerated, unchecked = caveat_lines(totals)
+    [tolerated] = (one.line for one in caveats.tolerated(overall(totals)))
+    unchecked, _ = caveats.limitations([], Tried(workloads={}, shapes={}, by_workload=totals))
     assert mentions(tolerated, "6 times in 2 runs", "promises: {consistency: linearizable}")
-    assert unchecked.endswith(": log and memory size")
+    assert unchecked.line.endswith(": log and memory size")
 
 
 def test_a_hunt_names_the_fault_types_that_it_cannot_inject() -> None:
     space = search_space(RunSpec(system="raft"), ["register"])
     without = msgspec.structs.replace(space, faults={k: v for k, v in space.faults.items() if k != "clock"})
-    assert any(mentions(line, "clock,", "--nemesis") for line in never_generated(without))
-    assert not any(mentions(line, "clock,") for line in never_generated(space))
+    assert any("clock" in one.names and "--nemesis" in one.subject for one in never_generated(without))
+    assert not any("clock" in one.names for one in never_generated(space))
 
 
 @pytest.mark.nightly

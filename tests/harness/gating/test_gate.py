@@ -290,14 +290,20 @@ def test_the_whole_gate(project, source, code, monkeypatch):
 
 @pytest.mark.usefixtures("only_the_hunt")
 @pytest.mark.parametrize(
-    ("flags", "code"), [(["--minutes=30"], 2), (["--minutes=2.9"], 0), (["--minutes=2.9", "--strict"], 2)]
+    ("flags", "code"),
+    [
+        (["--minutes=30"], 2),
+        (["--minutes=2.9"], 0),
+        (["--minutes=2.9", "--strict"], 2),
+        (["--minutes=2.9", "--min-runs=300"], 2),
+    ],
 )
-def test_below_the_floor_only_a_shortened_gate_passes(project, monkeypatch, flags, code):
+def test_only_a_shortened_gate_passes_below_the_default_floor(project, call, monkeypatch, flags, code):
     end_hunts_after(monkeypatch, 20)
     project.edit(REFACTORED)
-    called = project.gate("--min-runs=1000", *flags)
+    called = call("gate", "--base=main", "--system=protocol.py", "--jobs=1", "--seed=1", *flags)
     assert called.code == code
-    assert re.search(r"required 1000 .* --minutes, about \d+", called.out)
+    assert re.search(r"required 300 .* --minutes, about \d+", called.out)
     assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == (code != 0)
 
 

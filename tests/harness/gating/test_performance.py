@@ -90,7 +90,7 @@ def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reas
     trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
     trial.peers.append(trial)
     trial.look(last=True)
-    assert reason in undecided([trial], ranked(trial.results.values()))
+    assert reason in undecided([trial], ranked(trial.results.values())).text
 
 
 @pytest.mark.parametrize(("stall", "warnings"), [(f"n2 {NO_CATCH_UP}", 0), ("n2 crashed", 1)])

@@ -40,10 +40,10 @@ def test_a_bug_in_a_program_is_stopped(project, call):
 def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, call):
     project.commit(NODE.replace('body.get("echo")', '"wrong"'))
     project.edit(NODE)
-    flags = (*BRIEF, "--minutes=0.3", "--nemesis=pause", "--time-limit=2", "--min-fault-runs=50")
+    flags = (*BRIEF, "--minutes=0.3", "--nemesis=pause", "--time-limit=2")
     called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
     assert called.code == 0, called
-    assert mentions(project.result("summary.md"), "weak", "without faults", "50 runs", "pause", "--minutes")
+    assert mentions(project.result("summary.md"), "weak", "without faults")
 
 
 def test_a_directory_whose_program_needs_another_command(project, call, tmp_path_factory):

@@ -12,6 +12,7 @@ from harness.gating.answers import Answer, Finding, Place, joined, numbered_line
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
 from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.hunting.space import search_space
+from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from tests.golden import assert_golden, screen_lines
 from tests.harness.gating.projects import REFACTORED, REWRITTEN, end_hunts_after, only_the_hunt, project
@@ -31,13 +32,14 @@ STALE = Finding(
 )
 SYNCS = Finding(text="The syncs per operation went from 1 to 2.", key="syncs", percent=100)
 RARE = Finding(text="This failure is too rare to tell.", level="warning", key="old:set:lost", run="run")
+UNATTRIBUTED = Limitation(Kind.UNATTRIBUTED, "a run failed with set:lost")
 CASES = {
     "failed": {
         CORRECT: Answer(summary="", findings=[STALE]),
         **{question: skipped.after_failure() for question in (DEPLOYABLE, SLOWER, NOTICED)},
     },
     "slower": {SLOWER: Answer(summary="", findings=[SYNCS]), NOTICED: skipped.after_failure()},
-    "inconclusive": {CORRECT: Answer(summary="", findings=[RARE], undecided="a run failed with set:lost")},
+    "inconclusive": {CORRECT: Answer(summary="", findings=[RARE], limitations=[UNATTRIBUTED])},
 }
 
 
@@ -96,33 +98,16 @@ def test_a_note_is_only_in_the_report(tmp_path, level, word):
 
 
 def test_no_weakness_and_no_edit_to_a_check_is_left_out():
-    names = [f"item-{number}" for number in range(8)]
-    edits = [Finding(text=name, level="warning") for name in names[:4]]
+    names = [f"item-{number}" for number in range(12)]
+    weaknesses = [Limitation(Kind.NOT_EXERCISED, name) for name in names[8:]]
+    edits = [Finding(text=name, level="warning") for name in names[:8]]
     decision = decided(
-        {CHECKED: Answer(summary="", findings=edits), CORRECT: Answer(summary="", weak=names[4:])}
+        {CHECKED: Answer(summary="", findings=edits), CORRECT: Answer(summary="", limitations=weaknesses)}
     )
     assert mentions(reports.markdown(decision), *names)
     shown = printed(decision)
-    assert screen_lines(shown) <= 8 - 1
-    assert mentions(shown, names[4], names[0], f"{sum(name not in shown for name in names)} more")
-
-
-@pytest.mark.parametrize(
-    ("reason", "flags"),
-    [
-        ("run it without --require-tested", "--minutes=2 --seed=1"),
-        ("try another --seed", "--minutes=2 --require-tested"),
-        ("allow more --minutes", "--seed=1 --require-tested --minutes=4"),
-        ("allow more --minutes, about 9", "--seed=1 --require-tested --minutes=9"),
-        ("a node may hang", "--minutes=2 --seed=1 --require-tested"),
-    ],
-)
-def test_the_next_command_follows_the_advice(tmp_path, reason, flags):
-    decision = decided({CORRECT: Answer(summary="", undecided=reason)})
-    decision.command, decision.minutes = "gate --minutes=2 --seed=1 --require-tested", 2
-    assert f"` gate {flags} `" in reports.markdown(decision)
-    assert f">gate {flags}<" in reports.html(decision, tmp_path)
-    assert printed(decision).endswith(f"next: gate {flags}\n") == ("--" in reason)
+    assert screen_lines(shown) <= 8 - 1 + len(weaknesses[1:])
+    assert mentions(shown, *names[8:], names[0], f"{sum(name not in shown for name in names)} more")
 
 
 def test_adjacent_lines_keep_their_indentation(tmp_path):

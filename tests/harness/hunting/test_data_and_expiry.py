@@ -84,7 +84,7 @@ def test_a_skipped_fault_is_reported_and_keeps_the_load_runs(base):
     assert "pause" not in space.faults
     assert (space.has("kill:all"), space.has("kill:one")) == (False, True)
     assert "load" in due(space)
-    assert any("pause" in line and "skip_faults" in line for line in never_generated(space))
+    assert any("pause" in one.names and "skip_faults" in one.subject for one in never_generated(space))
     assert "pause" in search_space(base, nemesis=["pause"]).faults
 
 

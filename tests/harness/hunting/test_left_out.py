@@ -1,16 +1,117 @@
-"""Why a hunt of a client file lacks some fault types."""
+"""The one rule for the faults that a hunt does not inject: when they make a pass weak, and when they are a note."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from pathlib import Path
 
 import pytest
 
-from harness.hunting.space import never_generated, search_space
+from harness.hunting.space import SearchSpace, never_generated, search_space, tried
+from harness.limitations import Effect, Kind, Limitation, having
+from harness.live import remedies
+from harness.live.faults import faketime, lazyfs
 from harness.planning.spec import RunSpec
 from tests.harness.systems.client_files import WHOLE
 from tests.text import mentions
 
+PROGRAMS = f"programs = [{sys.executable!r}]"
+OF_THE_NETWORK = {"partition", "link", "lose-reply"}
 
-@pytest.mark.needs("namespaces", "faketime")
-def test_each_fault_type_has_its_true_reason(tmp_path):
-    (file := tmp_path / "client.py").write_text(f"{WHOLE}\ncommand = ['true']\n")
-    lines = never_generated(search_space(RunSpec(system=str(file), env="process"), ["register"]))
-    assert any(mentions(line, "second-failure", "--nemesis") for line in lines)
-    assert any(mentions(line, "clock", "`programs") for line in lines)
+
+@pytest.fixture
+def hunt(tmp_path):
+    def space(declarations="", nemesis=(), **fields) -> SearchSpace:
+        (file := tmp_path / "client.py").write_text(f"{WHOLE}\ncommand = ['true']\n{declarations}\n")
+        return search_space(RunSpec(system=str(file), env="process", **fields), ["register"], nemesis)
+
+    return space
+
+
+@pytest.fixture
+def without_fuse(monkeypatch):
+    monkeypatch.setattr(lazyfs, "DEVICE", Path("/nonexistent/fuse"))
+
+
+def weakness(space: SearchSpace, dropped=None) -> Limitation | None:
+    found = having(tried(space, [], dropped=dropped or {}).limitations, Effect.WEAK)
+    assert [one.kind for one in found] in ([], [Kind.FAULTS_MISSING])
+    return next(iter(found), None)
+
+
+def advised_promise(limitation: Limitation) -> dict[str, str]:
+    name, _, value = limitation.remedy.split()[-1].partition("=")
+    return {name: value}
+
+
+@pytest.mark.usefixtures("without_fuse")
+def test_one_line_names_the_missing_faults_and_every_remedy(hunt, monkeypatch):
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    space = hunt()
+    found = weakness(space)
+    assert set(found.names) >= {*OF_THE_NETWORK, "clock", "power-loss", "disk"}
+    assert mentions(found.brief, *found.names, "as root", "`programs`", "fuse", "--promise")
+    assert not any(set(found.names) & set(note.names) for note in never_generated(space))
+
+
+@pytest.mark.usefixtures("without_fuse")
+@pytest.mark.parametrize(
+    "declarations", ["", "from splitbrain import Promises\npromises = Promises(skip_faults=['pause'])"]
+)
+def test_the_advised_flag_leaves_out_the_missing_faults_and_no_others(hunt, declarations):
+    before = hunt(declarations)
+    after = hunt(declarations, promises=advised_promise(weakness(before)))
+    assert weakness(after) is None
+    assert after.faults == before.faults
+
+
+def test_faults_that_nemesis_does_not_name_are_left_out_on_purpose(hunt):
+    assert weakness(hunt(nemesis=["kill"])) is None
+
+
+def test_a_single_node_misses_no_partition(hunt):
+    assert not {"partition", "link"} & set(weakness(hunt(nodes=1)).names)
+
+
+@pytest.mark.needs("namespaces", "faketime", "fuse")
+def test_nothing_is_missing_with_root_the_packages_and_the_declaration(hunt):
+    assert weakness(hunt()).names == ("clock",)
+    space = hunt(PROGRAMS)
+    assert weakness(space) is None
+    notes = never_generated(space)
+    assert any("second-failure" in note.names and "--nemesis" in note.subject for note in notes)
+    assert {"membership", "maintenance"} <= {name for note in notes for name in note.names}
+
+
+@pytest.mark.needs("fuse")
+def test_a_missing_package_is_named(hunt, monkeypatch):
+    for module in (lazyfs, remedies):
+        monkeypatch.setattr(module, "find_spec", lambda _: None)
+    found = weakness(hunt())
+    assert "power-loss" in found.names
+    assert mentions(found.remedy, "install mfusepy")
+    assert not mentions(found.remedy, "fuse3")
+
+
+def test_no_package_helps_a_program_that_bypasses_libfaketime(hunt, tmp_path):
+    program = tmp_path / "server"
+    program.write_bytes(Path(shutil.which("true")).read_bytes() + faketime.GO)
+    program.chmod(0o755)
+    assert "clock" in weakness(hunt(PROGRAMS)).names
+    space = hunt(f"programs = [{str(program)!r}]")
+    assert "clock" not in weakness(space).names
+    assert any("clock" in note.names for note in never_generated(space))
+
+
+def test_a_machine_that_can_never_inject_a_fault_gets_a_note(hunt, monkeypatch):
+    monkeypatch.setattr("harness.hunting.missing_faults.is_linux", lambda: False)
+    space = hunt()
+    assert weakness(space) is None
+    assert any("partition" in note.names for note in never_generated(space))
+
+
+def test_a_fault_under_which_the_nodes_do_not_start_is_missing(hunt):
+    found = weakness(hunt(nemesis=["kill"]), {"clock": "n1 exited"})
+    assert found.names == ("clock",)
+    assert mentions(" ".join(found.details), "n1 exited")

@@ -211,7 +211,7 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_two_tries(
     code, out = hunted(call, monkeypatch, "--runs", "40", *flags)
     assert (code, len(tries), len(made)) == (0, 2, 40), out
     assert ["init_timeout_s" in spec.options for spec in tries] == [False, True]
-    assert mentions(out, "stopped injecting clock", "does not listen")
+    assert mentions(out, "not inject", "clock", "weak", "does not listen")
 
 
 def test_a_slow_first_start_does_not_switch_a_fault_type_off(
@@ -229,7 +229,7 @@ def test_a_slow_first_start_does_not_switch_a_fault_type_off(
     made = install(monkeypatch, judge)
     code, out = hunted(call, monkeypatch, "--runs", "20", "--clusters", "1")
     assert code == 0, out
-    assert "stopped injecting" not in out
+    assert "nodes start" not in out
     assert any(name.startswith("clock") for spec in made for name in spec.disturbances())
 
 

@@ -83,7 +83,7 @@ def test_a_write_takes_the_transfer_of_its_value_and_the_history_has_the_small_o
 
 def test_the_hunt_says_that_synchronized_clocks_never_drift():
     space = search_space(RunSpec(system="fleet-bft"))
-    assert any("clock:drift" in line for line in never_generated(space))
+    assert any("clock:drift" in one.names for one in never_generated(space))
 
 
 def test_other_systems_get_no_such_run():

@@ -8,7 +8,8 @@ import pytest
 
 import splitbrain
 from checkers.runs.antithesis import check_run
-from harness.campaigns.journal_entry import Entry, warnings
+from harness.campaigns.caveats import limitations
+from harness.campaigns.journal_entry import Entry
 from harness.live.containers.image import BASE
 from harness.live.third_party.sdk_output import FILE, SdkOutput
 from tests.harness.live.engines import held_engine
@@ -78,7 +79,7 @@ def test_a_campaign_reports_what_held_in_no_run():
     fields = {"number": 0, "cell": 0, "group": "", "expect": "valid", "folder": "", "seed": 1, "system": ""}
     fields |= {"bug": None, "workload": "", "nemesis": [], "env": "process", "verdict": "valid"}
     runs = [Entry(**fields, held={"retried": holds, "refunded": False}) for holds in (True, False)]
-    (warning,) = warnings(runs)
+    (warning,) = (one.line for one in limitations(runs))
     assert "refunded" in warning
     assert "retried" not in warning
 

@@ -138,4 +138,4 @@ def test_a_change_that_stalls_does_not_pass():
     trial = LongTrial(Setup(GROWING, RunSpec()), measure_pair, {})
     while len(trial.pairs) < trial.wanted:
         trial.add(len(trial.pairs), (disk(1, 0), Usage(stall="n1 crashed")))
-    assert mentions(undecided([trial], ranking(trial)), "n1 crashed")
+    assert mentions(undecided([trial], ranking(trial)).text, "n1 crashed")

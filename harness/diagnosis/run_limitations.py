@@ -1,0 +1,69 @@
+"""Collects what the verdict of one run lacks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from checkers import labels, scope
+from checkers.exemptions import exemptions
+from checkers.result import Result
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.run_summary import starvation, warned
+from harness.diagnosis.verdict_summary import reservations
+from harness.limitations import Kind, Limitation
+from nemeses.phrases import were
+
+
+def of_pass(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
+    """Return what limits a valid run, apart from a lack of CPU time."""
+    results = case.results
+    unfelt = [Limitation(Kind.FAULTS_INEFFECTIVE, text) for text in reservations(faults)]
+    return [
+        *of_checkers(results),
+        *unfelt,
+        *missed_targets(case, faults),
+        *_unchecked(results),
+        *_remarks(results),
+        *(Limitation(Kind.EXCUSED, str(one)) for result in results for one in exemptions(result)),
+        *(Limitation(Kind.TOLERATED, one.what) for result in results for one in result.tolerated),
+    ]
+
+
+def of_load(summary: Mapping[str, Any], results: Sequence[Result]) -> list[Limitation]:
+    """Return the run's lack of CPU time, if that can explain its ``results``."""
+    starved = starvation(summary, results)
+    return [Limitation(Kind.STARVED, starved)] if starved else []
+
+
+def of_checkers(results: Sequence[Result]) -> list[Limitation]:
+    """Return the checkers' warnings that the run tested little."""
+    return [Limitation(Kind.CHECKER_WARNING, result.why) for result in warned(results)]
+
+
+def missed_targets(case: Case, faults: Sequence[Fault]) -> Iterator[Limitation]:
+    """Yield the faults that did not hit the node they were aimed at, in one limitation for each reason."""
+    missed: dict[str, list[str]] = {}
+    for fault in faults if case.roles.leader is not None else ():
+        if isinstance(why := fault.detail.get("fallback"), str):
+            missed.setdefault(why, []).append(str(fault.number))
+    for why, group in missed.items():
+        which = f"{'fault' if len(group) == 1 else 'faults'} {prose.listing(group, 12)} {were(group)}"
+        subject = f"{which} aimed by role, but a random node stood in for the leader: {why}"
+        yield Limitation(Kind.FAULTS_INEFFECTIVE, subject)
+
+
+def _remarks(results: Sequence[Result]) -> Iterator[Limitation]:
+    warnings = warned(results)
+    for result in scope.remarked(results):
+        if result not in warnings:
+            yield Limitation(Kind.CHECKER_REMARK, f"{labels.label(result.checker)}: {result.why}")
+
+
+def _unchecked(results: Sequence[Result]) -> Iterator[Limitation]:
+    if skipped := scope.unchecked(result for result in results if scope.is_about_responses(result.checker)):
+        yield Limitation(
+            Kind.NOT_CHECKED, f"{', '.join(skipped)} (--verbose shows why)", names=tuple(skipped)
+        )

@@ -1,0 +1,149 @@
+"""Each kind of limitation reaches every output, and has the effect that the table gives it."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import msgspec
+import pytest
+
+from harness.campaigns import caveats
+from harness.diagnosis import run_limitations
+from harness.gating import reports, summary, terminal
+from harness.gating.answers import Answer
+from harness.gating.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget
+from harness.limitations import MINUTES, MORE_TIME, RULES, Effect, Kind, Limitation
+from splitbrain_loader.names import ROOT
+from tests.text import mentions
+
+COMMAND = "gate --minutes=2 --seed=1 --require-tested"
+SMALL = "--nodes 3 --time-limit 2 --rate 20 --seed 3"
+CAMPAIGN = "name: c\nbaseline: false\ndefaults: {nodes: 3, time_limit: 2, rate: 20}\n"
+SEARCHES = {
+    "run": "run c.yaml",
+    "hunt": "hunt --system raft --runs 0 --short-runs 2 --seed 1 --jobs 1 --workload register",
+}
+
+
+def sample(kind: Kind) -> Limitation:
+    """Its words suggest other flags and another effect than its kind has, so that nothing may go by them."""
+    return Limitation(kind, f"lack-{kind} of a weak --seed", f"remedy-{kind} without --minutes")
+
+
+def decided(*limitations: Limitation, is_strict: bool = False) -> Decision:
+    sections = [
+        Section("kv", question, Answer(summary="Checked.", limitations=[one]))
+        for question, one in zip((CORRECT, SLOWER), limitations, strict=False)
+    ]
+    agree_on_budget(sections)
+    return Decision(
+        ref="main",
+        base="a",
+        head="b",
+        is_dirty=False,
+        command=COMMAND,
+        sections=sections,
+        is_strict=is_strict,
+        minutes=2,
+    )
+
+
+def printed(decision: Decision) -> str:
+    return "\n".join(line.text for line in terminal.lines(decision, Path("report.html")))
+
+
+def test_every_kind_has_a_rule_and_a_row_in_the_documentation():
+    assert set(RULES) == set(Kind)
+    text = (ROOT / "docs/limitations.md").read_text()
+    for kind, rule in RULES.items():
+        assert f"| `{kind}` | {rule.effect} | {rule.meaning} |" in text
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize("kind", Kind)
+def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
+    lack, effect = sample(kind), RULES[kind].effect
+    decision = decided(lack, is_strict=is_strict)
+    is_open = effect is Effect.INCONCLUSIVE or (effect is Effect.WEAK and is_strict)
+    assert decision.word == ("undecided" if is_open else "passed" if effect is Effect.NOTE else "warning")
+    assert bool(decision.weaknesses) == (effect is Effect.WEAK)
+
+    page = reports.write(decision, tmp_path)
+    junit = (tmp_path / reports.JUNIT_FILE).read_text()
+    verbose = "\n".join(reports.console_lines(decision.sections[0]))
+    for text in (page.read_text(), junit, verbose):
+        assert lack.text in text
+    assert bool(ET.fromstring(junit).findall(".//failure")) == is_open
+    annotations = "\n".join(reports.github_annotations(decision))
+    for text in (printed(decision), (tmp_path / reports.SUMMARY_FILE).read_text(), annotations):
+        assert (lack.text in text) == (effect is not Effect.NOTE)
+
+    stored = (tmp_path / reports.DECISION_FILE).read_bytes()
+    answer = json.loads(stored)["sections"][0]["answer"]
+    assert [(one["kind"], one["effect"]) for one in answer["limitations"]] == [(kind, effect)]
+    assert answer["weak"] == ([lack.text] if effect is Effect.WEAK else [])
+    assert answer["undecided"] == (lack.text if effect is Effect.INCONCLUSIVE else "")
+    assert msgspec.json.decode(stored, type=Decision) == decision
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_the_suggested_command_follows_the_kind(kind):
+    rule = RULES[kind]
+    suggested = summary.retry(decided(sample(kind), is_strict=True))
+    assert bool(suggested) == bool(rule.flag)
+    if rule.flag:
+        before, after = set(shlex.split(COMMAND)), set(shlex.split(suggested))
+        assert [word.partition("=")[0] for word in before - after] == [rule.flag]
+        assert after - before == ({"--minutes=4"} if rule.flag == MINUTES else set())
+
+
+@pytest.mark.parametrize("own_estimate", [None, 3])
+def test_the_advice_and_the_command_name_one_budget(tmp_path, own_estimate):
+    decision = decided(
+        Limitation(Kind.TOO_FEW_RUNS, "too few pairs", MORE_TIME, minutes=own_estimate),
+        Limitation(Kind.BELOW_FLOOR, "no pause", MORE_TIME, minutes=16),
+    )
+    assert printed(decision).endswith("--minutes=16")
+    for text in (reports.markdown(decision), reports.html(decision, tmp_path)):
+        assert "--minutes=16" in text
+        assert "about 3" not in text
+
+
+def test_the_console_never_leaves_out_a_reason_for_a_weak_pass():
+    weak = [kind for kind, rule in RULES.items() if rule.effect is Effect.WEAK]
+    decision = decided(sample(Kind.UNTRIED))
+    decision.sections[0].answer.limitations += map(sample, reversed(weak))
+    assert all(sample(kind).text in printed(decision) for kind in weak)
+    assert sample(Kind.FAULTS_MISSING).text in summary.reason(decision)
+
+
+@pytest.mark.parametrize("effect", Effect)
+@pytest.mark.parametrize("command", SEARCHES)
+def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, command, effect):
+    lacks = [sample(kind) for kind, rule in RULES.items() if rule.effect is effect]
+    monkeypatch.setattr(caveats, "_of_runs", lambda _entries: lacks)
+    Path("c.yaml").write_text(CAMPAIGN)
+    called = call(*SEARCHES[command].split())
+    assert called.code == (2 if effect is Effect.INCONCLUSIVE else 0), called
+
+    *_, last = (line for line in called.out.splitlines() if line.startswith("report: "))
+    page = Path(last.removeprefix("report: "))
+    files = [page.with_name(name).read_text() for name in ("report.html", "summary.md", "junit.xml")]
+    for lack in lacks:
+        assert (lack.subject in called.out) == (effect is not Effect.NOTE)
+        assert (lack.remedy in called.out) == (effect is not Effect.NOTE and not lack.rule.is_routine)
+        assert all(lack.text in text for text in files)
+    for text in (called.out, *files[:2]):
+        assert mentions(text, "weak evidence") == (effect is Effect.WEAK)
+
+
+def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
+    lacks = [sample(kind) for kind, rule in RULES.items() if rule.effect in (Effect.WARNING, Effect.NOTE)]
+    monkeypatch.setattr(run_limitations, "of_pass", lambda *_: lacks)
+    called = call("test", *SMALL.split())
+    assert called.code == 0
+    above, _, _ = called.out.partition("verdict: ")
+    assert [lack.brief in above for lack in lacks] == [lack.effect is Effect.WARNING for lack in lacks]
