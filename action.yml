@@ -61,7 +61,7 @@ runs:
     - name: Install programs for faults
       if: inputs.root == 'true'
       shell: bash
-      run: sudo apt-get update && sudo apt-get install -y fuse3 libfaketime
+      run: sudo apt-get update && sudo apt-get install -y fuse3 gcc libc6-dev
     - name: Install Splitbrain
       shell: bash
       working-directory: ./${{ inputs.working-directory }}

@@ -139,6 +139,11 @@ class FaultView:
         total_ppm = max(SLOWEST_PPM, sum(rate for _, rate in skews))
         await self._port.set_clock(node, sum(offset for offset, _ in skews), total_ppm)
 
+    async def drift_wall_clock(self, node: str, rate_ppm: int) -> None:
+        if not self._is_permanent:
+            rates = self._claim("wall clock", node, rate_ppm, 0)
+            await self.__getattr__("drift_wall_clock")(node, sum(rates))
+
     async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
         await self._set(self._port.set_disk, "disk", node, trouble, DiskTrouble())
 

@@ -152,6 +152,10 @@ class NodeState(msgspec.Struct):
     has_written: bool = True
     """false if a program that could keep its files anywhere has so far neither written nor synced in its data
     directory while it served. The cluster's setup and the node's starts do not count"""
+    monotonic_reads: int = 0
+    """the same count for a third-party node's monotonic clock, while that drifts"""
+    can_drift_monotonic: bool | None = None
+    """whether a drift can reach a third-party node's monotonic clock. None for a protocol, where it always does"""
 
 
 class BasePort(Protocol):
@@ -268,6 +272,14 @@ class ClockPort(BasePort, Protocol):
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
         """Set the node's wall-clock offset, and the drift of its wall and monotonic clocks in parts per million."""
+        ...
+
+
+class WallClockPort(ClockPort, Protocol):
+    """Sets the clocks of a third-party system, whose wall clocks can drift alone."""
+
+    async def drift_wall_clock(self, node: str, rate_ppm: int) -> None:
+        """Set by how many parts per million the node's wall clock drifts, in addition to ``set_clock``."""
         ...
 
 

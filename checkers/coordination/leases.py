@@ -99,6 +99,13 @@ class Leases(Running):
     accepts = (
         Option("drift_ppm", NUMBER, "how far clocks may drift", 0),
         Option(
+            "server_drift_ppm",
+            NUMBER,
+            "how far the server's clock may drift, below 1,000,000. It must then hold a lease with a margin, so the "
+            "lease may end late, but never early",
+            0,
+        ),
+        Option(
             "grace_ms",
             NUMBER,
             "how long after its end a lease may still be renewed, used or have its value read; it never "
@@ -117,6 +124,7 @@ class Leases(Running):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._drift = int(self.option("drift_ppm"))
+        self._server_drift = min(int(self.option("server_drift_ppm")), PPM - 1)
         self._grace = int(self.option("grace_ms") * MS)
         self._leases: dict[Hashable, _Lease] = {}
         """lease id -> the latest lease granted under that id, for any key"""
@@ -196,7 +204,9 @@ class Leases(Running):
         return ttl - ttl * self._drift // PPM
 
     def _longest(self, ttl: int) -> int:
-        return ttl + ttl * self._drift // PPM
+        """The margin for a server's fast clock lasts longest if that clock is slow."""
+        with_margin = ttl * (PPM + self._server_drift) // (PPM - self._server_drift)
+        return with_margin + with_margin * self._drift // PPM
 
     def _grant(self, invoke: Op, op: Op) -> None:
         requested = invoke.value if isinstance(invoke.value, dict) else {}

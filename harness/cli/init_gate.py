@@ -73,7 +73,7 @@ STACK = Kind(
 PROCESSES = Kind(
     30,
     """\
-      - run: sudo apt-get update && sudo apt-get install -y fuse3 libfaketime  # for disk and clock faults
+      - run: sudo apt-get update && sudo apt-get install -y fuse3 gcc libc6-dev  # for disk and clock faults
       - run: pip install "$SPLITBRAIN"
       # Also install your compiler, and what the client file imports. Network faults need root.
 """,

@@ -10,7 +10,7 @@ from harness.campaigns.known_failures import families
 from harness.planning.spec import RunSpec
 
 AT_START = frozenset({"clock", "disk", "power-loss", "step"})
-"""Fault families that change how a third-party node starts: under libfaketime, on FUSE, or under a seccomp filter."""
+"""Fault types that change how a third-party node starts: with a clock library, on FUSE, or under seccomp."""
 
 
 class RiskyFaults:

@@ -729,12 +729,17 @@ class LiveCluster(LiveRuntime):
         member.clock = (offset_ns, rate_ppm)
         if member.up or member.runner.fake_clock is not None:
             await self._set_clock(member)
-            self.note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
+            self.note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm + member.wall_ppm})
+
+    async def drift_wall_clock(self, node: str, rate_ppm: int) -> None:
+        member = self._members[node]
+        member.wall_ppm = rate_ppm
+        await self.set_clock(node, *member.clock)
 
     async def _set_clock(self, member: Member) -> None:
         offset_ns, rate_ppm = member.clock
         if member.runner.fake_clock is not None:
-            await member.runner.fake_clock.set(offset_ns, rate_ppm)
+            await member.runner.fake_clock.set(offset_ns, rate_ppm, member.wall_ppm)
             return
         body = {"type": "splitbrain_clock", "offset_ns": offset_ns, "rate_ppm": rate_ppm}
         member.set_reading = await self._reading(member, body)
@@ -839,6 +844,8 @@ class LiveCluster(LiveRuntime):
         )
         if runner.fake_clock is not None:
             observed.clock_reads = runner.fake_clock.reads()
+            observed.monotonic_reads = runner.fake_clock.monotonic_reads()
+            observed.can_drift_monotonic = runner.fake_clock.drifts_monotonic
             observed.is_clock_observable = observed.clock_reads is not None
         member.machine.fill(observed)
         await runner.observe_disk(observed)

@@ -43,10 +43,10 @@ def _no_packet_relay(_: Subject) -> str:
 
 
 def _no_fake_clock(subject: Subject) -> str:
-    """Return why libfaketime cannot set the clocks of the run's programs, or "" if it can."""
+    """Return why no preloaded library can set the clocks of the run's programs, or "" if one can."""
     if subject.spec.env == "vm":  # the guest's kernel sets them
         return ""
-    if faketime.library() is None:
+    if not faketime.is_available():
         return faketime.MISSING
     return next(filter(None, map(faketime.refusal, _clock_programs(subject))), "")
 
@@ -63,7 +63,7 @@ def _clock_programs(subject: Subject) -> list[str]:
 def _no_clock_in_container(subject: Subject) -> str:
     """The harness cannot read a clock inside a container, so the adapter must be able to query a node's time."""
     assert subject.adapter is not None
-    if faketime.library() is None:
+    if not faketime.is_available():
         return faketime.MISSING
     if not subject.adapter.tells_clock():
         return f"{subject.spec.system} does not report its current time, so clock faults cannot be verified"
@@ -85,14 +85,14 @@ TUN = Condition(
     lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun",
     remedies=lambda _: remedies.for_tun(),
 )
-LIBFAKETIME = Condition(
-    "libfaketime",
+CLOCK_LIBRARY = Condition(
+    "cc",
     _no_fake_clock,
     on_demand=True,
     remedies=lambda subject: remedies.for_clocks(_clock_programs(subject)),
 )
-LIBFAKETIME_AND_HOOK = Condition(
-    "libfaketime, `clock`", _no_clock_in_container, on_demand=True, remedies=remedies.for_clocks_in_containers
+CLOCK_LIBRARY_AND_HOOK = Condition(
+    "cc, `clock`", _no_clock_in_container, on_demand=True, remedies=remedies.for_clocks_in_containers
 )
 FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True, remedies=lambda _: remedies.for_fuse())
 SECCOMP = Condition("seccomp", lambda _: points.missing(), on_demand=True)
@@ -140,7 +140,7 @@ PROTOCOL_PROCESSES = Support(
 MAELSTROM_PROCESSES = Support(
     {
         **_EVERYWHERE,
-        ClockPort: LIBFAKETIME,
+        ClockPort: CLOCK_LIBRARY,
         PowerPort: FUSE,
         DataPort: ALWAYS,
         PointPort: SECCOMP,
@@ -158,7 +158,7 @@ THIRD_PARTY_PROCESSES = Support(
         CablePort: ROOT,
         TrafficPort: ROOT_AND_TUN,
         ReplyPort: ROOT_AND_TUN,
-        ClockPort: LIBFAKETIME,
+        ClockPort: CLOCK_LIBRARY,
         PowerPort: FUSE,
         DiskPort: FUSE,
         DataPort: ALWAYS,
@@ -180,7 +180,7 @@ THIRD_PARTY_CONTAINERS = Support(
         CablePort: ALWAYS,
         UpgradePort: IF_UPGRADED,
         MaintenancePort: IF_MAINTAINED,
-        ClockPort: LIBFAKETIME_AND_HOOK,
+        ClockPort: CLOCK_LIBRARY_AND_HOOK,
         DataPort: ALWAYS,
         MembershipPort: IF_DECLARED,
         ClientPort: ALWAYS,

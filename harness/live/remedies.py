@@ -15,7 +15,7 @@ from harness.planning.subject import Subject
 
 AS_ROOT = "run as root"
 NETWORK_PACKAGES = "install iproute2, iptables and util-linux"
-LIBFAKETIME = "install libfaketime"
+COMPILER = "install a C compiler"
 
 
 def for_namespaces() -> list[str]:
@@ -50,18 +50,18 @@ def for_fuse_programs() -> list[str]:
 
 
 def for_clocks(programs: Sequence[str]) -> list[str]:
-    """Return no step if one of the programs bypasses libfaketime. An empty name means that none is declared."""
+    """Return no step if one of the programs bypasses clock libraries. An empty name: none is declared."""
     if any(map(faketime.is_bypassed_by, programs)):
         return []
-    steps = [] if faketime.library() else [LIBFAKETIME]
+    steps = [] if faketime.is_available() else [COMPILER]
     if not all(map(shutil.which, programs)):
         steps.append("list the nodes' `programs` in the client file")
-    return steps or ["install a C compiler"]  # for the shim that Python needs with an old libfaketime
+    return steps or [COMPILER]  # an old libfaketime breaks Python
 
 
 def for_clocks_in_containers(subject: Subject) -> list[str]:
     assert subject.adapter is not None
-    steps = [] if faketime.library() else [LIBFAKETIME]
+    steps = [] if faketime.is_available() else [COMPILER]
     if subject.adapter.tells_clock():
         return steps
     is_users_own = subject.spec.system.partition(":")[0].endswith(".py")

@@ -45,7 +45,7 @@ from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
-from nemeses.types.clock import within_drift
+from nemeses.types.clock import CLOCKS, WALL, is_drift, of_wall_clocks, within_drift
 from nemeses.types.disk import with_any_file
 from nodes.declarations import Declaration
 from nodes.description import System
@@ -438,8 +438,10 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
 def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
     """Limit clock drift to what the system declares. Raises ValueError if drift is asked for, but none is left."""
     clocks = [one.shape for one in aims if one.family.name == "clock"]
-    if not clocks or planned.sut.drift_ppm is None:
+    if not clocks:
         return schedule
+    if planned.sut.drift_ppm is None:
+        return schedule if planned.sut.protocol else Schedule(faults=of_wall_clocks(schedule.faults))
     most_ppm = planned.sut.drift_ppm(planned.config)
     if not most_ppm and any(shape is not None and shape.name == "drift" for shape in clocks):
         raise ValueError(
@@ -554,6 +556,10 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
                     *([lose_reply.CLIENTS] if fault.family == lose_reply.NAME else []),
                 )
                 check_target(tuple(str(fault.parameters[OTHERS]).split()), ends)
+        if planned.sut.protocol and is_drift(fault) and fault.parameters.get(CLOCKS) == WALL:
+            raise UsageError(
+                f"faults[{number}]: {CLOCKS}: a protocol's clocks drift together; expected `both`"
+            )
         family = nemeses.get(fault.family)
         check_supported(planned, f"faults[{number}]", family, family.shape(fault.shape))
         if crash_points.is_at_points(fault) and not crash_points.is_hold(fault):

@@ -18,7 +18,7 @@ from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.skipped_faults import skipped_faults
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from nodes.description import System
+from nodes.description import System, constant
 from nodes.promises import Promises
 from workloads import registry as workloads
 from workloads.port import Workload
@@ -60,6 +60,8 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
     sut = msgspec.structs.replace(sut, promises=promises)  # which updates ``unpromised``
+    if promises.drift_ppm is not None:
+        sut = msgspec.structs.replace(sut, drift_ppm=constant(promises.drift_ppm))
     _warn(sut.name, tuple(sut.unpromised), sut.monitors)
     # An unclaimed monitor stays if the protocol asks for it. Only its workload is kept out of hunts.
     listed = sut.protocol.monitors if sut.protocol is not None else ()
@@ -236,6 +238,8 @@ def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, A
     is_real_time = level is not None and "G-single-realtime" in isolation.FORBIDDEN[level]
     if promises.consistency is not None and not is_real_time and "kafka" in chosen:
         options["stale_commits"] = True
+    if promises.drift_ppm and "leases" in chosen:
+        options["server_drift_ppm"] = promises.drift_ppm
     if promises.fresh_reads is not None:
         options["linearizable"] = promises.fresh_reads
     if promises.unacknowledged_converge is not None:

@@ -256,7 +256,7 @@ class Adapter:
         raise NotImplementedError
 
     def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the programs that must obey libfaketime for clock faults to be possible."""
+        """Return the programs that must load the clock library for clock faults to be possible."""
         del config
         return self.programs
 

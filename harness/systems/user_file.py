@@ -165,7 +165,7 @@ class ClientFileAdapter(Adapter):
         return self._files
 
     def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the programs that must work with libfaketime for clock faults to be enabled.
+        """Return the programs that must load the clock library for clock faults to be enabled.
 
         If the user's file neither lists programs nor provides a way to read a member's clock, return ``("",)``. This
         invalid program name disables clock faults.

@@ -190,8 +190,6 @@ class ZooKeeper(Adapter):
     requests = frozenset(SERVED)
     programs = ("java",)
     packages = ("zookeeper", "default-jre-headless")
-    faults = frozenset({"partition", "link", "kill", "pause", "power-loss"})
-    """Clock faults are excluded: under libfaketime 0.9.10, ZooKeeper never elects a leader."""
     settings: Mapping[str, str] = {
         "reads": (
             "how reads are served: `ordered` does a quorum write first, `sync` sends a sync request first, "

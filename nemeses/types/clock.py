@@ -26,7 +26,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, duration, listing, number, of_nodes, were
-from nemeses.port import ClockPort, NodeState
+from nemeses.port import ClockPort, NodeState, WallClockPort
 from nemeses.targets import resolve
 
 MS = 1_000_000
@@ -34,9 +34,12 @@ OFFSET_MS_MAX = 300_000
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
 RATE_PPM_MAX = 900_000
+CLOCKS, BOTH, WALL = "clocks", "both", "wall"
+"""the parameter that says which clocks drift, and its values. A third-party system's record has it too"""
 UNREAD = (
-    "the process that serves requests on {} did not read the shifted clock; if it uses the wall clock, raise the "
-    "rate, or check that it is dynamically linked, not written in Go, and started with its environment intact"
+    "the process that serves requests on {} did not read the shifted clock; if it uses that clock, raise the "
+    "rate, or check that it is dynamically linked, not written in Go, started with its environment intact, and gets "
+    "its requests directly"
 )
 
 
@@ -59,23 +62,52 @@ def within_drift(faults: Iterable[Fault], most_ppm: int) -> list[Fault]:
     return kept
 
 
+def of_wall_clocks(faults: Iterable[Fault]) -> list[Fault]:
+    """Return ``faults`` with drifts that leave the monotonic clock alone."""
+    return [
+        replace(fault, parameters={**fault.parameters, CLOCKS: WALL}) if is_drift(fault) else fault
+        for fault in faults
+    ]
+
+
+def is_drift(fault: Fault) -> bool:
+    return fault.family == FAMILY.name and "rate_ppm" in fault.parameters
+
+
+def _drifting(fault: Fault, states: Iterable[NodeState]) -> dict[str, str]:
+    """Return the entry of a drift's record that says which clocks of a third-party system drift."""
+    abilities = {state.can_drift_monotonic for state in states}
+    if not is_drift(fault) or None in abilities:
+        return {}
+    return {CLOCKS: BOTH if all(abilities) and fault.parameters.get(CLOCKS) != WALL else WALL}
+
+
 @asynccontextmanager
-async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: WallClockPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
     offset_ns = int(fault.parameters.get("offset_ms", 0)) * MS
     rate_ppm = int(fault.parameters.get("rate_ppm", 0))
+    drifting = _drifting(fault, before.values())
     effect = Effect(
         list(chosen.nodes),
-        {"shape": fault.shape, **chosen.detail, "offset_ns": offset_ns, "rate_ppm": rate_ppm},
+        {"shape": fault.shape, **chosen.detail, "offset_ns": offset_ns, "rate_ppm": rate_ppm, **drifting},
     )
+
+    async def skew(offset_ns: int, rate_ppm: int) -> None:
+        if drifting.get(CLOCKS) == WALL:
+            await each(port, chosen.nodes, lambda node: port.drift_wall_clock(node, rate_ppm))
+        else:
+            await each(port, chosen.nodes, lambda node: port.set_clock(node, offset_ns, rate_ppm))
+
     since = port.now()
     try:
-        await each(port, chosen.nodes, lambda node: port.set_clock(node, offset_ns, rate_ppm))
+        await skew(offset_ns, rate_ppm)
         yield effect
         await linger(fault, port, since)
         after = await port.observe()
-        nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
+        is_monotonic = drifting.get(CLOCKS) == BOTH
+        nodes = {n: evidence(before[n], after[n], is_monotonic=is_monotonic) for n in chosen.nodes}
         # A node that was down at both ends may have crashed at its start, before it read any clock.
         running = [n for n in chosen.nodes if before[n].up or after[n].up or nodes[n].get("read")]
         shifted = [n for n in running if _moved(nodes[n], offset_ns=offset_ns, rate_ppm=rate_ppm)]
@@ -85,14 +117,19 @@ async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator
         if not all(after[n].is_clock_observable for n in chosen.nodes):
             effect.evidence["observable"] = False
     finally:
-        await each(port, chosen.nodes, lambda node: port.set_clock(node, 0, 0))
+        await skew(0, 0)
 
 
-def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:
-    """Return a node's clock offset and drift before and during the fault, as evidence of its effect."""
-    reads = after.clock_reads
+def evidence(before: NodeState, after: NodeState, *, is_monotonic: bool = False) -> dict[str, Any]:
+    """Return a node's clock offset and drift before and during the fault, as evidence of its effect.
+
+    ``is_monotonic`` says that the fault skews the monotonic clock too, so that readings of it count.
+    """
+    was_read = (after.clock_reads or 0) > (before.clock_reads or 0)
+    if is_monotonic and after.monotonic_reads > before.monotonic_reads:
+        was_read = True
     return {
-        **({} if reads is None else {"read": reads > (before.clock_reads or 0)}),
+        **({} if after.clock_reads is None else {"read": was_read}),
         "offset_ns": after.clock_offset_ns,
         "rate_ppm": after.clock_rate_ppm,
         "offset_ns_before": before.clock_offset_ns,
@@ -114,6 +151,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     if rate:
         parts.append(f"ran {abs(rate):,} ppm too {'fast' if rate > 0 else 'slow'}")
     clocks = "clocks" if targets and were(targets) == "were" else "clock"
+    clocks = {WALL: f"wall {clocks}", BOTH: "wall and monotonic clocks"}.get(detail.get(CLOCKS, ""), clocks)
     return Phrase(f"the {clocks} of {listing(targets) or 'a node'}", "", listing(parts) or "was skewed")
 
 
@@ -153,6 +191,15 @@ _JUMP = "how far the wall clock is set ahead"
 # the range is Jepsen's: jumps of 4 ms to 262 s
 _OFFSET = Parameter("offset_ms", -OFFSET_MS_MAX, OFFSET_MS_MAX, lambda s: magnitude(s, 4, 262_000), doc=_JUMP)
 _RATE = Parameter("rate_ppm", -RATE_PPM_MAX, RATE_PPM_MAX, _rate, doc="how much faster the clocks run")
+_CLOCKS = Parameter(
+    CLOCKS,
+    0,
+    0,
+    lambda _: BOTH,
+    choices=(BOTH, WALL),
+    doc="which clocks of a third-party system drift (default: `both`)",
+    optional=True,
+)
 _AHEAD = Parameter(
     "offset_ms", HOUR_MS, 10 * YEAR_MS, lambda s: s.choice((HOUR_MS, 24 * HOUR_MS, YEAR_MS)), doc=_JUMP
 )
@@ -163,9 +210,7 @@ FAMILY = Family(
     "clocks jump or drift",
     (
         Shape("jump", "the wall clock jumps by an offset", 3, _TARGETS, (_OFFSET,)),
-        Shape(
-            "drift", "the wall clock and the monotonic clock run too fast or too slow", 3, _TARGETS, (_RATE,)
-        ),
+        Shape("drift", "clocks run too fast or too slow", 3, _TARGETS, (_RATE, _CLOCKS)),
         Shape(
             "far",
             "one node's wall clock is ahead by hours, days or years",
@@ -182,6 +227,9 @@ FAMILY = Family(
     words=Words(_phrase, _observed, rank=70),
     shrinking=Shrinking(works=lambda _: True),
     evidence="the process that serves requests read the shifted clock",
-    details="Generated drifts keep within a protocol's `drift_ppm`. Third-party systems and Maelstrom nodes must "
-    "work with libfaketime. In containers, a third-party system also needs the `clock` hook.",
+    details="A drift affects the wall clock and the monotonic clock. Generated drifts keep within a declared "
+    "`drift_ppm`, and most of them reach it. Correct leases assume such a bound, so for a third-party system that "
+    "declares none, they affect only the wall clock. So do all drifts in the guest and with libfaketime. The record "
+    "of a third-party system says which clocks drifted. Outside the guest, its programs must read the time through "
+    "the C library, and in containers it also needs the `clock` hook.",
 )

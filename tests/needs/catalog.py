@@ -75,7 +75,7 @@ def _debian_image() -> str:
 def _faketime() -> str:
     from harness.live.faults import faketime  # noqa: PLC0415
 
-    return "" if faketime.library() else faketime.MISSING
+    return "" if faketime.library() else "libfaketime is not installed"
 
 
 def _fuse() -> str:

@@ -1,10 +1,10 @@
-"""Skews the wall clock of third-party programs with libfaketime, which reads an offset from a file on each call.
+"""The skewed clocks of a third-party node, and their simplest mechanism: libfaketime, for a machine without ``cc``.
 
-The offset file is replaced atomically. CLOCK_MONOTONIC is unaffected. Drift is simulated by changing the offset in
-small steps. A helper process that uses the same offset file measures the resulting clock.
+libfaketime reads the wall clock's offset from a file, which is replaced atomically. Drift is simulated by changing
+the offset in small steps. The other mechanisms are subclasses: shim_clock.py and guest_clock.py. With each, a helper
+process that has the same clock measures the result.
 
-Statically linked programs and Go programs bypass libfaketime, so clock faults are rejected for them. clock_shim.py
-works around libfaketime's defects if a C compiler is available.
+Statically linked programs and Go programs bypass a preloaded library, so clock faults are rejected for them.
 """
 
 from __future__ import annotations
@@ -18,17 +18,19 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import cache
 from pathlib import Path
 
 from harness.live.faults import clock_shim
 from harness.live.runtime import cancel_all
+from nemeses.overlap import SLOWEST_PPM
 from nodes.clock import moment
 
 PLACES = ("/usr/lib", "/usr/lib64", "/usr/local/lib", "/opt/homebrew/lib")
 VARIABLE = "SPLITBRAIN_LIBFAKETIME"
-MISSING = "libfaketime is not installed"
+MISSING = "neither a C compiler (cc) nor libfaketime is installed"
+PPM = 1_000_000
 HEAD_BYTES = 1 << 16
 STEP_S = 0.02
 GO, ELF = b"\xff Go buildinf:", b"\x7fELF"
@@ -65,9 +67,14 @@ def preload(library: str | None) -> str:
     return f"{library} libc.so.6" if library else ""
 
 
+def is_available() -> bool:
+    """Return whether this machine has a library that skews clocks."""
+    return library() is not None or bool(clock_shim.compiled())
+
+
 def refusal(binary: str) -> str:
-    """Return why libfaketime cannot control this program's clock, or "" if it can."""
-    if library() is None:
+    """Return why a preloaded library cannot control this program's clock, or "" if it can."""
+    if not is_available():
         return MISSING
     if not binary:
         return "no programs are listed for clock faults; set `programs = [...]` in the client file or adapter"
@@ -91,16 +98,19 @@ def is_bypassed_by(binary: str) -> bool:
 
 @cache
 def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
-    """Return why a program cannot load libfaketime, and whether it is Python's. Cached, as the file may be large."""
+    """Return why a program cannot load a library, and whether it is Python's. Cached, as the file may be large."""
     with path.open("rb") as file:
         head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
     with whole:
         if head.startswith(ELF) and not any(loader in head for loader in LOADERS):
-            return f"{binary} is statically linked, so it does not load libfaketime", False
+            return (
+                f"{binary} is statically linked, so it cannot load a clock library; use --env vm",
+                False,
+            )
         # Go's build-info marker can be far into the file (at 21 MB in etcd), so search the whole file.
         if whole.find(GO) >= 0:
             return (
-                f"{binary} is written in Go, so it reads the time from the kernel and bypasses libfaketime",
+                f"{binary} is written in Go, so it reads the time directly from the kernel; use --env vm",
                 False,
             )
     script = head.partition(b"\n")[0] if head.startswith(b"#!") else b""
@@ -109,7 +119,7 @@ def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
 
 def _python_refusal() -> str:
     """Return an error message if libfaketime would break Python's ``time.sleep`` on this machine, or else ""."""
-    if _breaks_sleep(library()) and not clock_shim.compiled():
+    if not clock_shim.compiled() and _breaks_sleep(library()):
         return (
             "this version of libfaketime breaks Python's time.sleep; install a C compiler (cc) or a newer "
             "libfaketime"
@@ -126,24 +136,26 @@ def _breaks_sleep(path: str | None) -> bool:
 
 
 class FakeClock:
-    """The fake wall clock of one node, kept across restarts. Its offset file is stored in ``folder``.
+    """The skewed clock of one node, kept across restarts. Its files are stored in ``folder``.
 
-    The clock is measured precisely through a helper process that uses the same offset file. ``ask``, if given,
-    queries the node itself, and is accurate only to one round trip. If the two disagree, the node is ignoring
-    libfaketime, and its own reading is used. ``uses_stdio`` says that the node gets requests on standard input.
+    The clock is measured precisely through a helper process. ``ask``, if given, queries the node itself, and is
+    accurate only to one round trip. If the two disagree, the node is ignoring the skew, and its own reading is used.
     """
 
-    def __init__(self, folder: Path, ask: Ask | None = None, *, uses_stdio: bool = False) -> None:
-        self.folder = folder
-        self._uses_stdio = uses_stdio
+    drifts_monotonic = False
+    """whether this mechanism can make the monotonic clock drift too"""
+    library: Path | None = None
+    """the library that the node must load"""
+
+    def __init__(self, folder: Path, ask: Ask | None = None) -> None:
+        self.folder = folder.absolute()
         self._is_in_container = False
         """A container cannot write to ``folder``, so only the node's answers show that it reads this clock."""
-        self._reads = folder / "clock-reads"
         self._answers: int | None = None
         """how often in a row the node has told the time that this clock shows; None if it has never answered"""
         self._asked = ask
-        self._path = folder / "faketime"
-        self._offset_ns = self._rate_ppm = 0
+        self._path = self.folder / "faketime"
+        self._offset_ns = self._rate_ppm = self._monotonic_ppm = 0
         self._since_ns = 0
         self._drifting: asyncio.Task[None] | None = None
         self._child: subprocess.Popen[bytes] | None = None
@@ -154,49 +166,53 @@ class FakeClock:
     def _prepare(self) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
-        self._reads.touch()
-        self._reads.chmod(0o666)  # the node may run as another user
-        self._fix = (self.folder / clock_shim.NAME).absolute() if clock_shim.compiled() else None
-        if self._fix is not None and not self._fix.exists():
-            self._fix.write_bytes(clock_shim.compiled())
+        if path := library():
+            self.library = Path(path)
 
-    def environment(self, inside: str = "") -> dict[str, str]:
-        """Return the variables that give a process this clock. ``inside``: libfaketime's path in its container."""
-        self._is_in_container |= bool(inside)
-        inherited = {} if inside else dict(os.environ)
-        fix, search = str(self._fix or ""), {}
-        if " " in fix:  # LD_PRELOAD cannot name a path with spaces
-            folders = (inherited.get("LD_LIBRARY_PATH"), str(self.folder.absolute()))
-            fix, search = clock_shim.NAME, {"LD_LIBRARY_PATH": ":".join(filter(None, folders))}
+    def environment(self, inside: str = "", ports: Sequence[int] = ()) -> dict[str, str]:
+        """Return the variables that give a process this clock.
+
+        ``inside`` is the path of ``library`` in the node's container, and ``ports`` are those of its clients.
+        """
+        del ports
+        inherited = None if inside else os.environ.get("LD_PRELOAD")
         return {
-            **search,
-            "LD_PRELOAD": " ".join(
-                filter(None, (fix, preload(inside or library()), inherited.get("LD_PRELOAD")))
-            ),
-            "FAKETIME_TIMESTAMP_FILE": str(self._path.absolute()),
-            clock_shim.READS: str(self._reads.absolute()),
-            **({clock_shim.STDIO: "1"} if self._uses_stdio else {}),
+            "LD_PRELOAD": " ".join(filter(None, (preload(inside or library()), inherited))),
+            "FAKETIME_TIMESTAMP_FILE": str(self._path),
             "FAKETIME_NO_CACHE": "1",
-            "FAKETIME_DISABLE_SHM": "1",  # newer versions then create no semaphore (see clock_shim.py)
+            "FAKETIME_DISABLE_SHM": "1",  # newer versions then create no semaphore
             "DONT_FAKE_MONOTONIC": "1",
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",  # else waiting for a lock may last longer than its time-out
         }
 
+    def _probe_environment(self) -> dict[str, str]:
+        """Return the variables of the helper process, whose monotonic clock must stay true."""
+        return self.environment()
+
     @property
     def prefix(self) -> list[str]:
-        """The words before a command that let it give up root even without clock_shim.py.
+        """The words before a command that let it give up root.
 
-        libfaketime names its semaphore after the process. ``env`` takes that name and hides it, so the programs that
-        replace ``env`` can create none, and do without.
+        libfaketime names a semaphore after the process, and a program of another user exits if it cannot open that.
+        ``env`` takes the name and hides it, so the programs that replace ``env`` can create none, and do without.
         """
-        return [] if self._fix or os.geteuid() != 0 else ["env", "-u", "FAKETIME_SHARED"]
+        return ["env", "-u", "FAKETIME_SHARED"] if os.geteuid() == 0 else []
 
-    async def set(self, offset_ns: int, rate_ppm: int) -> None:
-        """Set the fake clock ``offset_ns`` ahead of real time, and make it drift by ``rate_ppm`` from now on."""
+    def expect_requests_on(self, pipe: int) -> None:
+        """Note the inode of the pipe from which the server of a new start reads its requests."""
+
+    async def set(self, offset_ns: int, rate_ppm: int, wall_ppm: int = 0) -> None:
+        """Set the wall clock ``offset_ns`` ahead of real time, and make the clocks drift by ``rate_ppm`` from now on.
+
+        The wall clock drifts by a further ``wall_ppm``.
+        """
         if self._drifting is not None:
             await cancel_all([self._drifting])
             self._drifting = None
-        self._offset_ns, self._rate_ppm, self._since_ns = offset_ns, rate_ppm, time.monotonic_ns()
+        self._offset_ns = offset_ns
+        self._rate_ppm = max(SLOWEST_PPM, rate_ppm + wall_ppm)
+        self._monotonic_ppm = rate_ppm
+        self._since_ns = time.monotonic_ns()
         self._apply()
         self._at_set = await self.read()
 
@@ -214,10 +230,12 @@ class FakeClock:
         return offset, (offset - _ahead(self._at_set)) * 1_000_000 // (now[0] - self._at_set[0])
 
     def reads(self) -> int | None:
-        """Return a count that grows while the node reads this clock during a fault; None if nothing can tell."""
-        if self._fix is None or self._is_in_container:
-            return self._answers
-        return self._reads.stat().st_size
+        """Return a count that grows while the server reads a skewed wall clock; None if nothing can tell."""
+        return self._answers
+
+    def monotonic_reads(self) -> int:
+        """Return a count that grows while the server reads a drifting monotonic clock."""
+        return 0
 
     async def read(self) -> Reading:
         reported = None if self._asked is None else await self._asked()
@@ -243,7 +261,7 @@ class FakeClock:
                 [sys.executable, "-I", "-S", "-c", _READ],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
-                env={**os.environ, **self.environment(), clock_shim.READS: ""},
+                env={**os.environ, **self._probe_environment()},
             )
         assert self._child.stdin is not None
         assert self._child.stdout is not None

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Sequence
 from pathlib import Path
 
 from harness.live import guest_kernel
+from harness.live.faults import clock_shim
 from harness.live.faults.faketime import Ask, FakeClock, Reading
+from harness.live.faults.shim_clock import ShimClock
 from harness.planning.spec import RunSpec
 from nodes.clock import moment
 
@@ -19,8 +22,8 @@ class GuestClock(FakeClock):
     def _prepare(self) -> None:
         self._number = next(_numbers)
 
-    def environment(self, inside: str = "") -> dict[str, str]:
-        del inside
+    def environment(self, inside: str = "", ports: Sequence[int] = ()) -> dict[str, str]:
+        del inside, ports
         return {}
 
     @property
@@ -42,6 +45,8 @@ class GuestClock(FakeClock):
             guest_kernel.tell("clock 0")
 
 
-def clock_for(spec: RunSpec, folder: Path, ask: Ask | None = None, *, uses_stdio: bool = False) -> FakeClock:
-    """Return a node's clock, of the kind that the run's environment has."""
-    return (GuestClock if spec.env == "vm" else FakeClock)(folder, ask, uses_stdio=uses_stdio)
+def clock_for(spec: RunSpec, folder: Path, ask: Ask | None = None) -> FakeClock:
+    """Return a node's clock, of the best kind that the run's environment has."""
+    if spec.env == "vm":
+        return GuestClock(folder, ask)
+    return (ShimClock if clock_shim.compiled() else FakeClock)(folder, ask)

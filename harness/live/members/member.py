@@ -68,6 +68,8 @@ class Member:
         self.first_garbage: asyncio.Future[bytes] | None = None
         self.exited = asyncio.Event()
         self.clock = (0, 0)
+        self.wall_ppm = 0
+        """the drift of a third-party node's wall clock alone, in addition to that in ``clock``"""
         self.set_reading: Reading | None = None
         self.last_state = (0, 0)
 

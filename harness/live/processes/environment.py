@@ -89,7 +89,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         home = node_folder(folder, name)
         process = partial(ProcessRunner, name, home, reaper=reaper, points=points)
         if spec.bin is not None:
-            clock = clock_for(spec, home, uses_stdio=True) if fake_clock else None
+            clock = clock_for(spec, home / "clock") if fake_clock else None
             disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
             binary = Binary(spec.bin, spec.args, spec.upgrade_from, spec.version)
             runner = process(

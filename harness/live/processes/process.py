@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
-from harness.live.faults.faketime import FakeClock, library
+from harness.live.faults.faketime import FakeClock
 from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
@@ -158,7 +158,7 @@ class ProcessRunner(LocalRunner):
         """in the environment of all the node's processes, even of those that leave its process group"""
         self._enter = [] if namespace is None else namespace.prefix
         self._network = "" if namespace is None else namespace.network
-        helpers = (self._enter and shutil.which(self._enter[0]), fake_clock and library())
+        helpers = (self._enter and shutil.which(self._enter[0]), fake_clock and fake_clock.library)
         self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
         """the first process. It is reaped only when the node has ended, so that its pid keeps naming its group"""
@@ -233,6 +233,8 @@ class ProcessRunner(LocalRunner):
         except OSError as e:
             raise StartError(f"node {self.name}: cannot run {e.filename or command[0]}: {e.strerror}") from e
         self._reaper.watch(self.pid)
+        if self.fake_clock is not None and (pipe := self._request_pipe) is not None:
+            self.fake_clock.expect_requests_on(pipe)
         self._ended = asyncio.Event()
         self._is_killed = False
         self._is_starting = True
@@ -280,7 +282,7 @@ class ProcessRunner(LocalRunner):
             )
 
     def _environment(self) -> dict[str, str]:
-        clock = {} if self.fake_clock is None else self.fake_clock.environment()
+        clock = {} if self.fake_clock is None else self.fake_clock.environment(ports=self.program.ports)
         return {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
 
     def _prepare_child(self, watch: Callable[[], None] | None) -> None:

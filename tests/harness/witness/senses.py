@@ -58,6 +58,16 @@ def drift(period: Period, log: Log) -> float | None:
     return round(rate / RATE_STEP) * RATE_STEP
 
 
+def monotonic_drift(period: Period, log: Log) -> float | None:
+    """Only a program logs its monotonic clock beside the true one."""
+    ticks = [tick for tick in log.during(period, "tick") if "monotonic" in tick]
+    if len(ticks) < 3 * FEW:
+        return None
+    pairs = zip(ticks, ticks[len(ticks) // 2 :], strict=False)
+    rate = median((b["monotonic"] - a["monotonic"]) / (b["token"] - a["token"]) - 1 for a, b in pairs)
+    return round(rate / RATE_STEP) * RATE_STEP
+
+
 def disk(period: Period, log: Log) -> str | None:
     writes = [w for w in log.during(period, "write") if w["time"] - w["took"] / SECOND > period.begin]
     if errors := [write["result"] for write in writes if write["result"].startswith("E")]:
@@ -99,7 +109,8 @@ def content(period: Period, sender: Log, receiver: Log, name: str) -> str | None
 
 ACTIVITY, PACE, DISK = Sense(activity, "running"), Sense(pace, "full"), Sense(disk, "healthy")
 OFFSET, DRIFT = Sense(offset, 0, adds_up=True), Sense(drift, 0, adds_up=True)
+MONOTONIC_DRIFT = Sense(monotonic_drift, 0, adds_up=True)
 REACH, DELAY = Sense(reach, "connected"), Sense(delay, 0, adds_up=True)
 COPIES, CONTENT = Sense(copies, "one"), Sense(content, "intact")
-OF_NODES = (ACTIVITY, PACE, OFFSET, DRIFT, DISK)
+OF_NODES = (ACTIVITY, PACE, OFFSET, DRIFT, MONOTONIC_DRIFT, DISK)
 OF_LINKS = (REACH, DELAY, COPIES, CONTENT)

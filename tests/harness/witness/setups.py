@@ -54,6 +54,8 @@ class Setup(NamedTuple):
             family, shape = registry.parse(rule.variant)
             is_wanted = self.start not in UNREACHABLE or family.name in ("kill", *UNREACHABLE[self.start])
             is_wanted &= name != "upgrade" or (self.system, self.env) not in NO_UPGRADE
+            is_wanted &= name != "fast" or self.env != "vm"  # the guest skews only the wall clock
+            is_wanted &= name != "fast-wall" or self.system != PROTOCOL
             if is_wanted and self.column.has(family.interfaces(shape)):
                 names.append(name)
         return names
@@ -81,6 +83,8 @@ SETUPS = {
             # A restart replaces a container, and so always loses the files outside its data directory.
             if (env, start) != ("docker", "files-elsewhere")
         ),
+        *(Setup(system, "process", "daemon") for system in (CLIENT, MAELSTROM)),
+        *(Setup(CLIENT, env, "forking") for env in ("process", "docker")),
         *(Setup(system, "vm") for system in (CLIENT, MAELSTROM)),
     )
 }

@@ -26,6 +26,8 @@ if "maps" in sys.argv:
 for line in sys.stdin:
     message = json.loads(line)
     request = message["body"]
+    if "logs" in sys.argv:
+        print(line, end="", file=sys.stderr, flush=True)
     if "reads-clock" in sys.argv:
         time.time()
     if "maps" in sys.argv and request["type"] != "init":
@@ -80,6 +82,13 @@ def injected(folder: Path, script: str, fault: Fault, *earlier: Fault) -> tuple[
     [
         pytest.param("$node reads-clock", True, id="script"),
         pytest.param("$python launcher.py $node reads-clock", False, id="only-the-launcher-reads"),
+        pytest.param("sleep 600 <&0 &\nexec $node reads-clock", True, id="has-a-child"),
+        pytest.param(
+            "mkfifo log\n$python -c 'import sys, time; [time.time() for _ in sys.stdin]' <log &\n"
+            "exec env -i $node reads-clock logs 2>log",
+            False,
+            id="only-a-log-filter-reads",
+        ),
         pytest.param("$node", False, id="never-reads", marks=pytest.mark.nightly),
         pytest.param("exec env -i $node reads-clock", False, id="no-environment", marks=pytest.mark.nightly),
         pytest.param(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
 import sys
 from pathlib import Path
 
@@ -155,12 +154,13 @@ def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Pa
         await cluster.kill("n0")
         await cluster.start("n0")
         await reaches(-3_600_000_000_000)  # it is the machine's clock that is wrong
-        await cluster.set_clock("n0", 0, 500_000)
+        await cluster.set_clock("n0", 0, 0)
+        await cluster.drift_wall_clock("n0", 500_000)
         while await ahead() < 200_000_000:
             await client.patient("n0", type="clock")
         while not 300_000 < (await cluster.observe())["n0"].clock_rate_ppm < 700_000:
             await client.patient("n0", type="clock")
-        await cluster.set_clock("n0", 0, 0)
+        await cluster.drift_wall_clock("n0", 0)
         await reaches(0)
 
     live(main, tmp_path / "run", nodes=1, bin=binary, nemesis=["clock"])
@@ -178,15 +178,6 @@ def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
     for binary in (str(go), str(static)):
         with pytest.raises(UsageError, match="'clock' is not supported"):
             check_spec(RunSpec(env="process", bin=binary, workload="echo", nemesis=["clock"]))
-
-
-@pytest.mark.parametrize("name", ["clock", "a clock"])
-@pytest.mark.needs("faketime")
-def test_python_sleeps_under_a_fake_clock(tmp_path: Path, name: str) -> None:
-    code = "import time; end = time.monotonic() + 0.01; time.sleep(0.01); assert time.monotonic() >= end"
-    subprocess.run(
-        [sys.executable, "-Sc", code], env=faketime.FakeClock(tmp_path / name).environment(), check=True
-    )
 
 
 @pytest.mark.needs("faketime")

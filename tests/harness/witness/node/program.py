@@ -2,9 +2,11 @@
 """The witness as a program. It logs what it experiences to stderr.
 
 With ``SPLITBRAIN_MEMBERS`` it serves clients over TCP and pings over UDP, and otherwise it is a Maelstrom node.
-A token is a reading of the monotonic clock. It names one tick's pings, or one write.
+With the argument ``forking``, each client's connection gets a process in a session of its own.
+A token is a reading of the true monotonic clock. It names one tick's pings, or one write.
 """
 
+import ctypes
 import errno
 import json
 import os
@@ -22,10 +24,18 @@ PORT = 9000
 TICK_S = 0.02
 DATA = Path(os.environ["SPLITBRAIN_DATA"])
 VERSION = Path(__file__).parent.name
+LIBC = ctypes.CDLL("libc.so.6")
+
+
+def true_ns() -> int:
+    """Read the monotonic clock from the C library itself, past any library that is preloaded."""
+    now = (ctypes.c_long * 2)()
+    LIBC.clock_gettime(time.CLOCK_MONOTONIC, now)
+    return now[0] * 10**9 + now[1]
 
 
 def log(event: str, **fields: Any) -> None:
-    line = json.dumps({"time": time.monotonic_ns(), "event": event, **fields})
+    line = json.dumps({"time": true_ns(), "event": event, **fields})
     os.write(2, f"witness {line}\n".encode())
 
 
@@ -36,15 +46,15 @@ def spawn(function: Callable[..., None], *arguments: Any) -> None:
 def tick(ping: Callable[[int], None]) -> None:
     ballast = []
     while True:
-        token = time.monotonic_ns()
-        log("tick", token=token, wall=time.time_ns())
+        token = true_ns()
+        log("tick", token=token, wall=time.time_ns(), monotonic=time.monotonic_ns())
         ping(token)
         ballast.append(b"x" * 30_000)  # so that a memory limit is reached
         time.sleep(TICK_S)
 
 
 def write(path: Path, *, sync: bool) -> None:
-    token = time.monotonic_ns()
+    token = true_ns()
     result = "synced" if sync else "unsynced"
     try:
         with path.open("ab") as file:
@@ -54,7 +64,7 @@ def write(path: Path, *, sync: bool) -> None:
                 os.fsync(file.fileno())
     except OSError as e:
         result = errno.errorcode[e.errno]
-    log("write", token=token, result=result, took=time.monotonic_ns() - token)
+    log("write", token=token, result=result, took=true_ns() - token)
 
 
 def keep_writing(synced: Path, unsynced: Path) -> None:
@@ -117,18 +127,32 @@ def serve_sockets(name: str, addresses: dict[str, str]) -> None:
             for line in connection.makefile():
                 connection.sendall(json.dumps(answer(json.loads(line))).encode() + b"\n")
 
+    def converse_in_a_process(connection: socket.socket) -> None:
+        if os.fork() == 0:
+            os.setsid()
+            server.close()
+            datagrams.close()
+            converse(connection)
+            os._exit(0)
+        connection.close()
+
     datagrams = socket.socket(type=socket.SOCK_DGRAM)
     datagrams.bind((addresses[name], PORT))
     start(name, ping)
     spawn(listen)
     server = socket.create_server((addresses[name], PORT))
     while True:
-        spawn(converse, server.accept()[0])
+        connection = server.accept()[0]
+        if "forking" in sys.argv:
+            converse_in_a_process(connection)
+        else:
+            spawn(converse, connection)
 
 
 if __name__ == "__main__":
     threading.excepthook = lambda _: os._exit(1)
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     if members := os.environ.get("SPLITBRAIN_MEMBERS"):
         serve_sockets(os.environ["SPLITBRAIN_NODE"], dict(pair.split("=") for pair in members.split(",")))
     else:

@@ -1,8 +1,10 @@
 #!/bin/sh
-# start.sh HOW DIRECTORY: start the witness as a child of this script.
+# start.sh HOW DIRECTORY: start the witness in the way HOW.
 program=$(dirname "$0")/program.py
 case $1 in
   script) python3 -S "$program" ;;
+  daemon) setsid --fork python3 -S "$program" ;;
+  forking) exec python3 -S "$program" forking ;;
   no-environment) # clock faults cannot reach it
     env -i PATH="$PATH" SPLITBRAIN_DATA="$SPLITBRAIN_DATA" SPLITBRAIN_NODE="$SPLITBRAIN_NODE" \
       SPLITBRAIN_MEMBERS="$SPLITBRAIN_MEMBERS" python3 -S "$program" ;;
