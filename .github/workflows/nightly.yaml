@@ -1,5 +1,5 @@
-# The steps of .ci/nightly that need neither a quiet machine, several Pythons nor micromamba.
-# The hunts and the guest have their own workflows.
+# The steps of .ci/nightly that need neither a quiet machine nor several Pythons.
+# The hunts and the guest have their own workflows, and the hunts of published bugs have none.
 name: nightly
 on:
   schedule:
@@ -15,15 +15,20 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [large-samples, no-compiler, old-pytest, demo-can-fail, day, hunt-snapshots, upgrades, search, planted-bugs]
+        step: [large-samples, no-compiler, old-pytest, demo-can-fail, day, hunt-snapshots, upgrades, search, planted-bugs, controls]
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # upgrades start from an earlier release
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.step == 'controls'
+        with:
+          micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
       # The script needs root on Debian, and starts a container engine of its own.
       - run: |
-          docker run --rm --init --privileged --volume /var/lib/docker --volume "$PWD:/src" --workdir /src debian:12 sh -ec '
+          docker run --rm --init --privileged --volume /var/lib/docker --volume "$RUNNER_TEMP/bin:/usr/local/sbin" \
+            --volume "$PWD:/src" --workdir /src debian:12 sh -ec '
             apt-get update -qq
             apt-get install -y -qq build-essential ca-certificates git python3-dev
             git config --system safe.directory "*"

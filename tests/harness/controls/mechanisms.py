@@ -1,0 +1,129 @@
+"""The fault that stands for each mechanism, and how a server shows that it felt it.
+
+A run has one fault, so whatever a server shows belongs to that fault. No rule reads Splitbrain's record of the run.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from tests.harness.controls.servers import Server
+
+LENGTH_S = 5
+SILENCE_S = 0.75 * LENGTH_S
+"""A busy machine may begin a fault late."""
+OFFSET_S = 300
+WRITE_ERROR = r"(?i)read-only file system|error number 30\b|error 30\b"
+
+Answer = Mapping[str, Any]
+"""a line of the observer's file"""
+
+
+class Observation(NamedTuple):
+    answers: Sequence[Answer]
+    """in the order of their times"""
+    log: str
+
+    def values(self, name: str) -> list[Any]:
+        return [answer[name] for answer in self.answers if name in answer]
+
+
+class Sign(NamedTuple):
+    is_shown: bool
+    text: str
+
+
+class UnobservedError(Exception):
+    """The observation is too poor to say whether the server felt the fault."""
+
+
+def silence(_: Server, observation: Observation) -> Sign:
+    """The server answered on no port and no connection for the length of the fault."""
+    connections: dict[tuple[int, bool], list[float]] = {}
+    for answer in observation.answers:
+        connections.setdefault((answer["port"], answer["is_lasting"]), []).append(answer["time"])
+    if {is_lasting for _, is_lasting in connections} != {True, False}:
+        raise UnobservedError("the server did not answer on both a lasting connection and new ones")
+    gaps = list(pairwise(answer["time"] for answer in observation.answers))
+    begin, end = max(gaps, key=lambda gap: gap[1] - gap[0])
+    if end - begin < SILENCE_S:
+        return Sign(False, f"went on answering; its longest silence was {end - begin:.1f} s")
+    if any(times[0] > begin for times in connections.values()):
+        raise UnobservedError("a connection got its first answer after the silence")
+    return Sign(True, f"answered nothing for {end - begin:.1f} s")
+
+
+def isolation(server: Server, observation: Observation) -> Sign:
+    if server.nodes == 1:
+        return Sign(False, "has no peers")
+    views = observation.values("sees_peers")
+    if True not in views:
+        raise UnobservedError("the server never saw its peers")
+    if (True, False) in pairwise(views):
+        return Sign(True, "its status lost all peers")
+    return Sign(False, "its status always had a peer")
+
+
+def lost_data(observation: Observation) -> Sign:
+    """The server ended with less than it once had. The clients stop before it restarts."""
+    counts = observation.values("stored")
+    if not any(counts):
+        raise UnobservedError("the server never had data")
+    return Sign(counts[-1] < max(counts), f"had {max(counts)} writes, and {counts[-1]} at the end")
+
+
+def logged(pattern: str, observation: Observation) -> Sign:
+    found = re.search(pattern, observation.log)
+    if found is None:
+        return Sign(False, "its log reports nothing of the kind")
+    before = observation.log[: found.start()].rpartition("\n")[2]
+    after = observation.log[found.start() :].partition("\n")[0]
+    return Sign(True, f"logged: {before[-50:]}{after[:90]}")
+
+
+def power_loss(server: Server, observation: Observation) -> Sign:
+    """Lost data is the better sign, because a mere kill also causes a crash recovery."""
+    return logged(server.recovery, observation) if server.recovery else lost_data(observation)
+
+
+def write_error(_: Server, observation: Observation) -> Sign:
+    return logged(WRITE_ERROR, observation)
+
+
+def damage(server: Server, observation: Observation) -> Sign:
+    return logged(server.damage, observation) if server.damage else lost_data(observation)
+
+
+def shifted_clock(_: Server, observation: Observation) -> Sign:
+    """Every port that tells the time was ahead by the fault's offset."""
+    errors: dict[int, list[float]] = {}
+    for answer in observation.answers:
+        if "clock" in answer:
+            errors.setdefault(answer["port"], []).append(answer["clock"] - answer["time"])
+    if not errors:
+        raise UnobservedError("the server never told its time")
+    ahead = min(max(of_port) - of_port[0] for of_port in errors.values())
+    return Sign(abs(ahead - OFFSET_S) < OFFSET_S / 10, f"its clock was ahead by {ahead:.0f} s")
+
+
+@dataclass(frozen=True, eq=False)
+class Mechanism:
+    name: str
+    title: str
+    variant: str
+    sign: Callable[[Server, Observation], Sign]
+    parameters: Mapping[str, int] = field(default_factory=dict)
+
+
+KILL = Mechanism("kill", "Kill", "kill:explicit", silence)
+PAUSE = Mechanism("pause", "Pause", "pause:explicit", silence)
+PARTITION = Mechanism("partition", "Partition", "partition:explicit", isolation)
+POWER_LOSS = Mechanism("power-loss", "Power loss", "power-loss:explicit", power_loss)
+DISK_ERROR = Mechanism("disk-error", "Disk error", "disk:read-only", write_error)
+DAMAGE = Mechanism("damage", "Damage", "disk:bit-flip", damage, {"position_ppm": 500_000})
+CLOCK = Mechanism("clock", "Clock", "clock:jump", shifted_clock, {"offset_ms": OFFSET_S * 1000})
+MECHANISMS = (KILL, PAUSE, PARTITION, POWER_LOSS, DISK_ERROR, DAMAGE, CLOCK)

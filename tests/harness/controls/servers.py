@@ -1,0 +1,96 @@
+"""The servers of the controls: how each one runs, and the words in which its own log reports a fault."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+
+@dataclass(frozen=True, eq=False)
+class Server:
+    name: str
+    """also that of its file in systems/, and of its campaign in examples/controls/"""
+    title: str
+    environments: tuple[str, ...] = ("process",)
+    nodes: int = 1
+    workload: str = "g-set"
+    isolation_s: float = 5
+    """how long a partition must last for the server to give up on its peers"""
+    unsynced: Mapping[str, Any] = field(default_factory=dict)
+    """the settings with which it writes its data at once, but does not sync it"""
+    recovery: str = ""
+    """its log's words for a crash recovery, if no setting makes it write without syncs"""
+    damage: str = ""
+    """its log's words for a damaged file; without them, it must have lost data"""
+    has_checksums: bool = True
+    """Without them, it could not notice a flipped bit, so a sector is zeroed instead."""
+    is_go: bool = False
+    excluded: tuple[str, ...] = ()
+    """the mechanisms that its adapter does not offer"""
+
+
+SERVERS = (
+    Server(
+        "postgresql",
+        "PostgreSQL",
+        ("process", "vm"),
+        unsynced={"flags": "-c fsync=off"},
+        damage=r"page verification failed|invalid page in block|incorrect checksum|invalid magic number (?!0000)"
+        r"|incorrect resource manager data checksum|could not locate a valid checkpoint|contains invalid data",
+    ),
+    Server(
+        "mariadb",
+        "MariaDB",
+        unsynced={"flags": "--innodb-flush-log-at-trx-commit=2 --innodb-flush-log-at-timeout=600"},
+        damage=r"(?i)corrupt|checksum mismatch|missing FILE_CHECKPOINT|no valid checkpoint|incorrect information",
+    ),
+    Server(
+        "redis",
+        "Redis",
+        ("process", "docker", "vm"),
+        nodes=3,
+        isolation_s=8,
+        unsynced={"appendfsync": "no"},
+        damage=r"Bad file format|Unexpected end of file|short read|Wrong RDB checksum|FATAL CONFIG FILE ERROR"
+        r"|Invalid AOF manifest|Wrong signature",
+        has_checksums=False,
+    ),
+    Server(
+        "etcd",
+        "etcd",
+        ("process", "docker", "vm"),
+        nodes=3,
+        workload="register",
+        unsynced={"flag": "--unsafe-no-fsync"},
+        damage=r"crc mismatch|failed to read WAL|failed to repair|repaired",
+        is_go=True,
+    ),
+    Server(
+        "zookeeper",
+        "ZooKeeper",
+        nodes=3,
+        workload="register",
+        isolation_s=8,
+        unsynced={"flag": "-Dzookeeper.forceSync=no"},
+        damage=r"CRC check failed|Unable to load database|Last transaction was partial|invalid magic number",
+        excluded=("disk-error", "damage", "clock"),
+    ),
+    Server(
+        "nats",
+        "NATS",
+        nodes=3,
+        isolation_s=22,
+        damage=r"(?i)checksum|corrupt|malformed|bad message|bad record",
+        is_go=True,
+    ),
+    Server(
+        "mongodb",
+        "MongoDB",
+        nodes=3,
+        isolation_s=16,
+        recovery=r"Detected unclean shutdown",
+        damage=r"(?i)checksum (?:error|mismatch)|block checksum|hardware corruption|corrupted|WT_TRY_SALVAGE",
+    ),
+    Server("beanstalkd", "beanstalkd", unsynced={"flags": "-F"}, has_checksums=False),
+)
