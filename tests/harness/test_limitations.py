@@ -62,6 +62,14 @@ def test_every_kind_has_a_rule_and_a_row_in_the_documentation():
         assert f"| `{kind}` | {rule.effect} | {rule.meaning} |" in text
 
 
+def test_the_rules_of_the_gate_have_each_kind_that_changes_its_verdict():
+    text = (ROOT / "harness/gating/README.md").read_text()
+    inconclusive, _, weak = text.partition("| Inconclusive |")[2].partition("| Weak |")
+    for rows, effect in ((inconclusive, Effect.INCONCLUSIVE), (weak, Effect.WEAK)):
+        named = {kind for kind in Kind if f"`{kind}`" in rows}
+        assert named == {kind for kind, rule in RULES.items() if rule.effect is effect}
+
+
 @pytest.mark.parametrize("is_strict", [False, True])
 @pytest.mark.parametrize("kind", Kind)
 def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
