@@ -204,9 +204,11 @@ def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Coll
     now = time.time()
     for path, file in sources.items():
         (tree / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(file, tree / path, follow_symlinks=path in edited)
         if path in edited:
             (tree / path).write_bytes(edited[path])
+            shutil.copymode(file, tree / path)  # only now, because the file may be read-only
+        else:
+            shutil.copy(file, tree / path, follow_symlinks=False)
         os.utime(tree / path, (0, now + NEWER_S * (path in newer)), follow_symlinks=False)
     time.sleep(2 * NEWER_S)
 
