@@ -15,6 +15,7 @@ from harness.diagnosis.run_summary import starvation, warned
 from harness.diagnosis.verdict_summary import reservations
 from harness.limitations import Kind, Limitation
 from nemeses.phrases import were
+from nemeses.types.clock import ASKED_CLOCKS, CLOCKS, WALL
 
 
 def of_pass(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
@@ -25,6 +26,7 @@ def of_pass(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
         *of_checkers(results),
         *unfelt,
         *missed_targets(case, faults),
+        *fixed_monotonic_clocks(faults),
         *_unchecked(results),
         *_remarks(results),
         *(Limitation(Kind.EXCUSED, str(one)) for result in results for one in exemptions(result)),
@@ -53,6 +55,18 @@ def missed_targets(case: Case, faults: Sequence[Fault]) -> Iterator[Limitation]:
         which = f"{'fault' if len(group) == 1 else 'faults'} {prose.listing(group, 12)} {were(group)}"
         subject = f"{which} aimed by role, but a random node stood in for the leader: {why}"
         yield Limitation(Kind.FAULTS_INEFFECTIVE, subject)
+
+
+def fixed_monotonic_clocks(faults: Sequence[Fault]) -> Iterator[Limitation]:
+    """Yield that drifts left the monotonic clock alone. That is a warning if they were meant to reach it."""
+    drifts = [fault.detail for fault in faults if CLOCKS in fault.detail]
+    if any(ASKED_CLOCKS in detail for detail in drifts):
+        remedy = "drift the monotonic clock outside the guest, on a machine with a C compiler"
+        yield Limitation(
+            Kind.FAULTS_INEFFECTIVE, "only the wall clock drifted, and not the monotonic clock", remedy
+        )
+    elif drifts and all(detail[CLOCKS] == WALL for detail in drifts):
+        yield Limitation(Kind.UNREACHED, "a drift of the monotonic clock", "promise a `drift_ppm`")
 
 
 def _remarks(results: Sequence[Result]) -> Iterator[Limitation]:

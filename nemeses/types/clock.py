@@ -36,6 +36,8 @@ YEAR_MS = 365 * 24 * HOUR_MS
 RATE_PPM_MAX = 900_000
 CLOCKS, BOTH, WALL = "clocks", "both", "wall"
 """the parameter that says which clocks drift, and its values. A third-party system's record has it too"""
+ASKED_CLOCKS = "asked_clocks"
+"""in the record of a drift that could not reach the monotonic clock, although it was meant to"""
 UNREAD = (
     "the process that serves requests on {} did not read the shifted clock; if it uses that clock, raise the "
     "rate, or check that it is dynamically linked, not written in Go, started with its environment intact, and gets "
@@ -79,7 +81,9 @@ def _drifting(fault: Fault, states: Iterable[NodeState]) -> dict[str, str]:
     abilities = {state.can_drift_monotonic for state in states}
     if not is_drift(fault) or None in abilities:
         return {}
-    return {CLOCKS: BOTH if all(abilities) and fault.parameters.get(CLOCKS) != WALL else WALL}
+    if fault.parameters.get(CLOCKS) == WALL:
+        return {CLOCKS: WALL}
+    return {CLOCKS: BOTH} if all(abilities) else {CLOCKS: WALL, ASKED_CLOCKS: BOTH}
 
 
 @asynccontextmanager
