@@ -135,7 +135,9 @@ NEEDS = {
     "strace": Need(("strace",), ("strace",)),
     # networks, containers and faults
     "ip": Need(("ip", "ss", "tc"), ("iproute2",)),
-    "iptables": Need(("iptables", "iptables-restore", "iptables-save"), ("iptables",)),
+    "iptables": Need(
+        tuple(f"ip{v}tables{job}" for v in ("", "6") for job in ("", "-restore", "-save")), ("iptables",)
+    ),
     "namespaces": Need(("mount", "umount"), includes=("root", "ip", "iptables")),
     "tun": Need(includes=("namespaces",), missing=_file("/dev/net/tun")),
     "docker": Need(

@@ -10,7 +10,7 @@ import asyncio
 import time
 from collections import Counter
 
-from harness.live.faults.firewall import RESTORE, Firewall
+from harness.live.faults.firewall import Firewall
 from harness.live.links.client_proxies import ClientProxies
 from harness.live.remote.port import checked
 from harness.live.third_party import agent
@@ -81,5 +81,4 @@ class Cables:
         return await asyncio.to_thread(sockets_at, self._firewall.remotes[node])
 
     async def _change(self, node: str, lines: list[str]) -> None:
-        text = "\\n".join(["*filter", *lines, "COMMIT", ""])
-        await asyncio.to_thread(checked, self._firewall.remotes[node], f"printf '{text}' | {RESTORE}")
+        await asyncio.to_thread(checked, self._firewall.remotes[node], self._firewall.restore(lines))

@@ -2,7 +2,7 @@
 
 Each machine has one chain, ``SPLITBRAIN``, to which ``INPUT`` jumps first. Every change replaces the whole chain
 atomically with ``iptables-restore``, on all machines in parallel. A one-way partition has a rule on the receiving
-side only.
+side only. Nodes that also have IPv6 addresses get the same chain in ``ip6tables``.
 
 The rules' drop counters are the evidence that a partition had an effect.
 """
@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 
 from harness.live.remote.port import Remote, RemoteError, checked
 from nemeses.port import Link
@@ -21,18 +21,22 @@ CHAIN = "SPLITBRAIN"
 ENDING_S, ENDING_POLLS = 1.0, 50
 """When a command on a node's machine fails, the node may have ended. So the harness waits up to ``ENDING_S`` seconds
 for the report of the node's end, and looks for it ``ENDING_POLLS`` times."""
-RESTORE = "iptables-restore --noflush --wait=5"
-JUMP = f"{{ iptables -w 5 -C INPUT -j {CHAIN} 2>/dev/null || iptables -w 5 -I INPUT -j {CHAIN}; }}"
+IPV4, IPV6 = "iptables", "ip6tables"
+"""the names with which the programs for each version of IP begin"""
+RESTORE_FLAGS = "--noflush --wait=5"
+RESTORE = f"{IPV4}-restore {RESTORE_FLAGS}"
+NOT_ICMPV6 = " ! -p ipv6-icmp"
+"""The kernel's own discovery of neighbours and routers passes, as ARP does. It would count as a dropped message."""
 
 # a rule of the chain as `iptables-save -c` prints it
-_RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([0-9.]+)(?:/32)?(?: -p tcp -m tcp --dport \d+)? -j DROP")
+_RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([0-9a-f.:]+)\b.* -j DROP")
 
 
 class Firewall:
     """The iptables rules that partition the nodes.
 
     ``remotes`` maps each node to a root shell in its network namespace, and ``addresses`` to its IP address, or
-    to several with commas between them.
+    to several with commas between them. ``ipv6`` has the IPv6 address of each node, if they have any.
 
     If ``port`` (the nodes' listening port) is given, only packets to that port are dropped, which allows one-way
     partitions. This works only if nodes send all messages over connections that they initiated. Without ``port``, TCP
@@ -40,11 +44,18 @@ class Firewall:
     """
 
     def __init__(
-        self, remotes: Mapping[str, Remote], addresses: Mapping[str, str], port: int | None = None
+        self,
+        remotes: Mapping[str, Remote],
+        addresses: Mapping[str, str],
+        port: int | None = None,
+        ipv6: Mapping[str, str] | None = None,
     ) -> None:
         self.remotes = remotes
         self._addresses = addresses
         self._names = {at: name for name, several in addresses.items() for at in several.split(",")}
+        self._ipv6 = ipv6 or {}
+        self._names |= {at: name for name, at in self._ipv6.items()}
+        self._tools = (IPV4, IPV6) if ipv6 else (IPV4,)
         self._cuts: dict[int, list[Link]] = {}
         self._last_handle = 0
         self._in_force: dict[str, list[str]] = {name: [] for name in addresses}
@@ -60,7 +71,7 @@ class Firewall:
 
     async def open(self) -> None:
         """Create the iptables chain on every machine. Raises RemoteError."""
-        await self._everywhere(dict.fromkeys(self.remotes, f"{self._chain([])} && {JUMP}"))
+        await self._everywhere(dict.fromkeys(self.remotes, f"{self._chain([])} && {self._jump()}"))
 
     async def close(self) -> None:
         """Remove all rules and chains. Raises RemoteError."""
@@ -84,7 +95,7 @@ class Firewall:
         async with self._lock:
             self._gone.discard(node)
             self._in_force[node] = []
-            script = f"{self._chain(self._wanted()[node])} && {JUMP}"
+            script = f"{self._chain(self._wanted()[node])} && {self._jump()}"
             await asyncio.to_thread(checked, self.remotes[node], script, repeatable=True)
             self._in_force[node] = self._wanted()[node]
 
@@ -116,10 +127,23 @@ class Firewall:
         cut = {link for links in self._cuts.values() for link in links if link[0] in self._addresses}
         return {node: sorted(src for src, dst in cut if dst == node) for node in self._in_force}
 
-    def _chain(self, sources: Iterable[str]) -> str:
+    def restore(self, lines: Iterable[str]) -> str:
+        """Return a shell command that applies these changes to the filter table, for each version of IP."""
+        changes = list(lines)
+        return " && ".join(restore(tool, changes) for tool in self._tools)
+
+    def _chain(self, sources: Collection[str]) -> str:
         """Return a shell command that replaces the chain's rules with one DROP rule for each of these nodes."""
-        rules = "".join(f"-A {CHAIN} -s {self._addresses[node]}{self._match} -j DROP\\n" for node in sources)
-        return f"printf '*filter\\n:{CHAIN} - [0:0]\\n{rules}COMMIT\\n' | {RESTORE}"
+        return " && ".join(restore(tool, self._rules(tool, sources)) for tool in self._tools)
+
+    def _rules(self, tool: str, sources: Collection[str]) -> list[str]:
+        addresses, match = (self._addresses, self._match) if tool == IPV4 else (self._ipv6, NOT_ICMPV6)
+        return [f":{CHAIN} - [0:0]", *(f"-A {CHAIN} -s {addresses[node]}{match} -j DROP" for node in sources)]
+
+    def _jump(self) -> str:
+        jump = f"INPUT -j {CHAIN}"
+        each = (f"{{ {tool} -w 5 -C {jump} 2>/dev/null || {tool} -w 5 -I {jump}; }}" for tool in self._tools)
+        return " && ".join(each)
 
     async def _settle(self, stale: Container[str] = ()) -> None:
         """Update each machine's chain to match the active partitions, saving its drop counters first."""
@@ -133,9 +157,8 @@ class Firewall:
             self._in_force[node] = wanted[node]
 
     async def _count(self, nodes: Iterable[str]) -> None:
-        listing = await self._everywhere(
-            dict.fromkeys(nodes, f"iptables-save -c -t filter | grep 'A {CHAIN}' || true")
-        )
+        saved = "; ".join(f"{tool}-save -c -t filter" for tool in self._tools)
+        listing = await self._everywhere(dict.fromkeys(nodes, f"{{ {saved}; }} | grep 'A {CHAIN}' || true"))
         for node, text in listing.items():
             if node not in self._gone:
                 seen = self._seen[node] = Counter()
@@ -148,6 +171,12 @@ class Firewall:
             *(run_on(self.remotes, self._gone, node, scripts[node]) for node in nodes)
         )
         return dict(zip(nodes, done, strict=True))
+
+
+def restore(tool: str, lines: Iterable[str]) -> str:
+    """Return a shell command that applies these changes to the filter table of ``IPV4`` or ``IPV6`` at once."""
+    text = "\\n".join(["*filter", *lines, "COMMIT", ""])
+    return f"printf '{text}' | {tool}-restore {RESTORE_FLAGS}"
 
 
 async def run_on(remotes: Mapping[str, Remote], gone: Container[str], node: str, script: str) -> str:
