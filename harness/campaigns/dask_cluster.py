@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from harness.campaigns import dask_variables
 from harness.campaigns.jobs import Batch, DiedError, Job, make_with_steps, with_report
 from harness.campaigns.known_failures import families
 from harness.campaigns.moved_paths import Moves
@@ -100,6 +101,7 @@ def _build(_: None) -> str:
 
 
 def _made(request: RunRequest) -> RunResponse:
+    dask_variables.remove()
     with run_scratch() as scratch, chdir(_user_folder(request.own).name), cleaning_up(request.job):
         folder, job = Path(scratch), request.job
         if isinstance(job, Batch):

@@ -21,7 +21,7 @@ from uuid import uuid4
 
 import msgspec
 
-from harness.campaigns import remote_probes
+from harness.campaigns import dask_variables, remote_probes
 from harness.campaigns.dask_cluster import DaskCluster, Files, build, files_of_run, write_files
 from harness.campaigns.jobs import TRIES, Batch, DiedError, Job, make_with_steps, with_report
 from harness.campaigns.known_failures import families
@@ -121,6 +121,7 @@ def _or_why(work: Callable[[], Any]) -> Any:
 
 
 def _enter(copy: Copy) -> None:
+    dask_variables.remove()
     os.chdir(copy.directory)
     sys.path[:0] = [directory for directory in copy.imports if directory not in sys.path]
 

@@ -49,6 +49,7 @@ class RunNetwork:
             name=f"{self.name}-{node}{suffix}",
             labels={**self.labels, engine.NODE: node, **(marks or {})},
             security_opt=["no-new-privileges"],
+            use_config_proxy=False,  # the nodes would send their peers' traffic to it
             healthcheck={"test": ["NONE"]},
             **options,
         )

@@ -13,13 +13,14 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns import dask_cluster
+from harness.campaigns import dask_cluster, dask_variables
 from harness.campaigns.jobs import Batch, Nearest, results
 from harness.campaigns.runner import State, read_journal, read_state
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
+from tests.harness.live.clusters import ECHO, script
 from tests.sample_size import sized
 from tests.text import mentions
 
@@ -206,3 +207,18 @@ def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
     _, entries = read_journal((Path("store") / "c" / "latest").resolve())
     assert sorted(entry.number for entry in entries) == list(range(6))
     assert not any(entry.failed for entry in entries)
+
+
+@pytest.mark.nightly
+def test_a_node_does_not_get_the_variables_of_its_worker(call: Call, cluster: Any) -> None:
+    report = "import os, sys\nprint(*os.environ, file=sys.stderr)\n"
+    script(Path.cwd(), report + ECHO)
+    Path("c.yaml").write_text(
+        "name: c\nbaseline: false\ndefaults: {bin: ./node.py, env: process, workload: echo, time_limit: 1}\n"
+    )
+    there = call("run", "c.yaml", "--dask", cluster.scheduler_address)
+    assert there.code == 0, there.out + there.err
+    [log] = (Path("store") / "c" / "latest").resolve().rglob("stderr.log")
+    names = set(log.read_text().split())
+    assert "SPLITBRAIN_DATA" in names
+    assert names.isdisjoint(dask_variables.NANNY_DEFAULTS.keys() - os.environ.keys() | {"PYTHONHASHSEED"})
