@@ -152,6 +152,8 @@ class NodeState(msgspec.Struct):
     has_written: bool = True
     """false if a program that could keep its files anywhere has so far neither written nor synced in its data
     directory while it served. The cluster's setup and the node's starts do not count"""
+    fitted: int = 0
+    """how many writes a third-party node's full disk has accepted so far, because they needed no more space"""
     monotonic_reads: int = 0
     """the same count for a third-party node's monotonic clock, while that drifts"""
     can_drift_monotonic: bool | None = None

@@ -373,7 +373,7 @@ class NemesisDriver:
         # A triggered fault waits out its length while its context exits, so its healing begins later.
         healing_ns = until if fault.trigger is None else self._runtime.now()
         evidence = effect.evidence
-        if family.needs == REACHABLE:
+        if family.needs == REACHABLE and family.name != "disk":  # a disk fault does not hold its nodes
             evidence = self._with_failures(evidence, start)
         if was_out_of_reach(self._recorder.faults, start, healing_ns):
             evidence = {**evidence, "bit": False}
@@ -394,7 +394,7 @@ class NemesisDriver:
 
     def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
         """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""
-        if "idle" not in evidence or "nodes" not in evidence or "acted" in evidence:
+        if "idle" not in evidence or "nodes" not in evidence:
             return evidence
         failed = failed_during(self._recorder.ops, self._recorder.faults, start)
         observed = {name: value for name, value in evidence.items() if name != "idle"}

@@ -46,6 +46,9 @@ UNREAD = (
     "{node} did not read the damaged file {path}; lengthen the fault, or name a file that the node reads in the "
     "fault's parameter `file`"
 )
+NEEDED_NO_SPACE = (
+    "the writes of {} needed no more space; lengthen the fault, or reject overwrites too with `disk:full-cow`"
+)
 NO_SUCH_FILE = (
     "{node} has no data in a file {path}; name a path in its data directory, or a pattern such as wal/*"
 )
@@ -100,6 +103,9 @@ async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[
             was_read = latest.was_read if latest is not None and is_same else None
             nodes[node] |= {"file": file.path, "offset": file.offset, "was_read": was_read}
         effect.evidence = _weighed(fault, nodes)
+        fitted = [n for n in struck if after[n].fitted > before[n].fitted]
+        if fault.shape == FULL and fitted and not effect.evidence["bit"]:
+            effect.evidence = not_felt(effect.evidence, NEEDED_NO_SPACE.format(listing(fitted)))
     finally:
         await each(port, struck, lambda node: _heal(fault, port, node))
 

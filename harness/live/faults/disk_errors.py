@@ -24,6 +24,7 @@ class DiskCounts(msgspec.Struct):
     """A disk's counters, as in ``NodeState``. ``has_stale_cache``: whether a failed sync has left pages unwritten."""
 
     refused: int = 0
+    fitted: int = 0
     syncs: int = 0
     sync_ns: int = 0
     has_stale_cache: bool = False
@@ -115,6 +116,7 @@ class FaultyDisk:
                 self._count_refusal()
                 return self._disk.write(fd, data[: end - offset], offset)
         self.check_writable(needs_space=not room)
+        self._counts.fitted += self.is_full
         written = self._disk.write(fd, data, offset, may_sync=False)
         if self._disk.is_synchronous(fd):
             self.sync(fd, data_only=True)

@@ -177,6 +177,7 @@ class Lossy:
             return
         observed.disk = self._trouble.refuses or ("slow" if self._trouble.delay_us else "")
         observed.refused = counts.refused
+        observed.fitted = counts.fitted
         observed.syncs = counts.syncs
         observed.sync_ns = counts.sync_ns
 

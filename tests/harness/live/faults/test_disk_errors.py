@@ -118,6 +118,7 @@ def test_a_full_disk_accepts_overwrites_unless_it_copies_on_write(
     ]
     assert written == ["ok" if overwrites else "ENOSPC"] * 2 + ["ENOSPC"] * 2
     assert faulty.counts().refused == written.count("ENOSPC")
+    assert faulty.counts().fitted == written.count("ok")
     disk.close(fd)
 
 
