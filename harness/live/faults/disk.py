@@ -122,18 +122,24 @@ def _change(place: str, aside: str, damage: Damage, name: str) -> str:
         f"set -e; mkdir -p {aside}; cd {place}; f={shlex.quote(f'./{name}')}; "
         '[ -s "$f" ] || { echo 0 0; exit 0; }; '
         f'n=$(wc -c < "$f"); ppm={damage.position_ppm}; {locate}; '
-        f'cp "$f" {aside}/before; {change}; '
+        f'cp -f "$f" {aside}/before; {_while_writable(change)}; '
         'sync "$f" 2>/dev/null || true; '  # a power loss must not undo the damage
-        f'cp "$f" {aside}/after; printf %s "$f" > {aside}/name; '
+        f'cp -f "$f" {aside}/after; printf %s "$f" > {aside}/name; '
         f"m=$(wc -c < {aside}/after); "
         f"changed=$( (cmp -l {aside}/before {aside}/after 2>/dev/null || true) | wc -l); "
         'echo "$at" $((changed + n - m))'
     )
 
 
+def _while_writable(script: str) -> str:
+    """Let a script change $f without root, even if the node has made the file read-only."""
+    return f'mode=$(stat -c %a "$f"); chmod u+w "$f"; {script}; chmod "$mode" "$f"'
+
+
 def mend(remote: Remote, folder: str) -> None:
     """Undo ``corrupt`` or ``wipe`` for a node that is down. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
+    restore = _while_writable(f'cp {aside}/before "$f"')
     checked(
         remote,
         f"if [ -d {aside}/lost ]; then cd {place}; "
@@ -141,7 +147,7 @@ def mend(remote: Remote, folder: str) -> None:
         f"find {aside}/lost -mindepth 1 -maxdepth 1 -exec mv {{}} . ';'; rm -rf {aside}; fi; "
         f"if [ -d {aside}/snapshots ]; then cp -Rn {aside}/snapshots/. {place}; rm -rf {aside}; fi; "
         f"[ -f {aside}/name ] || exit 0; f={place}/$(cat {aside}/name); "
-        f'if cmp -s "$f" {aside}/after; then cp {aside}/before "$f"; fi; rm -rf {aside}',
+        f'if cmp -s "$f" {aside}/after; then {restore}; fi; rm -rf {aside}',
         repeatable=True,
     )
 

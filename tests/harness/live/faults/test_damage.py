@@ -93,6 +93,16 @@ def test_the_parameters_choose_the_file(shell, data, choice, path):
         assert (damager.damaged and damager.damaged.path) == path
 
 
+def test_a_read_only_file_is_damaged_and_restored_with_its_mode(shell, data):
+    (data / "wal").write_text("written")
+    (data / "wal").chmod(0o400)
+    assert disk.corrupt(shell, str(data), Damage("truncated"), "wal") == (0, len("written"))
+    assert (data / "wal").stat().st_mode & 0o777 == 0o400
+    disk.mend(shell, str(data))
+    assert (data / "wal").read_text() == "written"
+    assert (data / "wal").stat().st_mode & 0o777 == 0o400
+
+
 def test_damage_varies_between_the_files_that_a_node_writes_and_reads_again(shell, data):
     (data / "config").write_text("written before the start")
     with closing(Damager(is_local=True)) as damager:
