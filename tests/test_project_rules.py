@@ -251,7 +251,7 @@ def test_nothing_decides_by_address_or_hash() -> None:
     walk_object_graphs = (
         "gating/resources/memory.py",
         "gating/resources/work.py",
-        "raft/invariants/other_terms.py",
+        "raft/invariants/copies.py",
         "sim/state_changes.py",
         "shrinking/whole_state.py",
     )

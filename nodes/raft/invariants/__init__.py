@@ -46,8 +46,9 @@ Section numbers refer to the thesis.
 | LeaseGranted | a lease is used, expires in time after the last confirmed round, and ends with a transfer |
 | LeaseRespected | after a heartbeat, a node supports no candidate for ``election_ms_min``, except in a transfer |
 
-Two *trials* show what a rare event would do, and leave the run as it is: a restart (`restarts`), and messages of
-another term (`other_terms`). TrialPassed means that the core's own assertions hold in them.
+Three *trials* show what a rare event would do, and leave the run as it is: a restart (`restarts`), messages of
+another term (`other_terms`), and a write during a transfer (`hand_over`). TrialPassed means that the core's own
+assertions hold in them.
 With lease reads, LeaseRespected also holds across a restart. The board adds BoardConsistent (fleet/invariants.py).
 
 `steps` follows a run, and `observed` holds the separate record. The other modules have the rules, by subject. Keep

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.kernel import Send
+from nodes.kernel import Now, Request, Send
 from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import leases, versions
+from nodes.raft.invariants.copies import copy_of, may_copy
 from nodes.raft.invariants.observed import Node, Reign, timeouts_since
-from nodes.raft.invariants.violation import departs
+from nodes.raft.invariants.violation import departs, supposing
 from nodes.raft.messages import RequestVote, TakeOver
 
 
@@ -34,6 +35,18 @@ def chosen(core: Raft, reign: Reign, alone: bool) -> None:
             "recently or needed a snapshot"
         )
         departs("QuorumKept", why)
+
+
+def try_write(node: Node, now: Now) -> None:
+    """Send a write to a copy of the leader in a run's first transfer. Most transfers end before a client does."""
+    core = node.core
+    if not may_copy(core) or node.cluster.count("transfer") > 1 or (trial := copy_of(core)) is None:
+        return
+    with supposing(f"{core.id} got a write now"):
+        trial.handle(Request("trial", 1, {"type": "write", "key": 0, "value": 0}), now)
+        appended = trial.log.slice(core.log.last_index + 1)
+        if trial.successor and any(entry.client == "trial" for entry in appended):
+            departs("HandOverEnds", f"it would accept that write during its transfer to {trial.successor}")
 
 
 def retires(core: Raft, reign: Reign) -> None:

@@ -5,15 +5,13 @@ In a run, such a message must be delayed until the same nodes are in the same si
 
 from __future__ import annotations
 
-import gc
-from copy import deepcopy
-from types import FunctionType
 from typing import Any
 
 from msgspec.structs import replace
 
 from nodes.kernel import Now, Receive, Send, Trace
 from nodes.raft.core import Raft
+from nodes.raft.invariants.copies import copy_of, may_copy
 from nodes.raft.invariants.observed import Node, is_sampled, sent
 from nodes.raft.invariants.violation import ViolationError, departs, supposing
 from nodes.raft.messages import (
@@ -32,47 +30,26 @@ from nodes.raft.messages import (
     Vote,
 )
 
-ENTRIES_MAX = 200
-"""a node with a longer history costs too much to copy"""
-
 
 def try_out(node: Node, now: Now) -> None:
     """Deliver the messages if the node is the first of its run in such a situation."""
     core = node.core
     node.needs_deliveries = False
     is_receiving = len(node.download) > 1 and node.chunk[0] == core.term and core.leader is not None
-    # A subclass may share state with other objects. An unsettled leader may act on any event.
-    if type(core) is not Raft or core.log.last_index > ENTRIES_MAX or (node.reign and core.unsettled):
+    if not may_copy(core) or (node.reign and core.unsettled):  # an unsettled leader may act on any event
         return
     if not is_receiving and (core.term < 2 or not (core.leader or node.supporters)):
         return
     is_sending = node.reign is not None and any(peer.chunk for peer in node.reign.peers.values())
     situation = core.role, core.leader is None, is_sending, is_receiving, core.term < 2
     is_due = node.cluster.count(situation) == 1 and (is_receiving or is_sampled(core))
-    if not is_due or (trial := _copy(core)) is None:
+    if not is_due or (trial := copy_of(core)) is None:
         return
     if core.term > 1:
         for src in (core.leader,) if core.leader and node.reign is None else core.peers:
             _ignores(trial, src, _stale_messages(node, src), now)
     if is_receiving:
         _starts_over(trial, node.download, now)
-
-
-def _copy(core: Raft) -> Raft | None:
-    """Return a copy that shares only what never changes; None if the core holds something that cannot be copied."""
-    transfers = [progress.transfer for progress in core.followers.values() if progress.transfer]
-    parts = gc.get_referents(core.snapshots.saving, *gc.get_referents(*transfers))
-    views = [part for part in parts if type(part) is memoryview]
-    shared = core.config, core.members, *core.log.slice(core.log.start), *views
-    copies = {id(one): one for one in shared}
-    try:
-        trial = deepcopy(core, copies)
-    except TypeError:
-        return None
-    # Functions are not copied, so a closure would act on the real node.
-    functions = [part for part in gc.get_referents(*copies.values()) if type(part) is FunctionType]
-    captured = gc.get_referents(*(cell for function in functions for cell in function.__closure__ or ()))
-    return None if any(one is core for one in captured) else trial
 
 
 def _stale_messages(node: Node, src: str) -> list[Any]:

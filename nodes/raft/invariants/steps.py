@@ -148,6 +148,8 @@ class RaftState(WatchesHosts, WatchesSyncs):
                 departs("VotesGiven", f"{name} was the leader, but still had a set of pre-votes")
             if core.hand_over.successor != reign.successor:
                 hand_over.chosen(core, reign, alone)
+                if reign.successor:
+                    hand_over.try_write(node, now)
             if timer == "heartbeat" and alone:
                 obligations.ticked(node, reign)
         elif core.leader is None or timer or core.removed or "election" not in node.timers:

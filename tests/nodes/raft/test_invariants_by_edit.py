@@ -116,6 +116,7 @@ def lost_large_value():
         (overwritten_tail, Log.truncate, "del self._ends", "self._ends", "NothingLeft"),
         (lost_change, Raft._fail_clients, "if known", "if True", "RefusalIsFinal"),
         (lost_forward, Raft._ask_again, "self.config.forward_ms", "0", "RefusalHasReason"),
+        (transfer, Raft._serve, "self.hand_over.successor", "False", "HandOverEnds: if"),
         (transfer, HandOver.expire, "self._until_ns", "0", "HandOverEnds"),
         (missed_removal, Raft._removal_of, "else self.commit", "else 0", "RemovalIsTrue"),
         (missed_removal, Raft._on_pre_vote, "= True", "= False", "RemovalIsTrue"),
