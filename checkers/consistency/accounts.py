@@ -193,7 +193,7 @@ def _shown(balances: Mapping[str, Any], accounts: list[str]) -> str:
 
 def _transfer(op: Op) -> Transfer:
     match op.value:
-        case {"from": giver, "to": taker, "amount": int() | float() as amount}:
+        case {"from": giver, "to": taker, "amount": amount} if type(amount) in (int, float):
             return str(giver), str(taker), amount
     raise MalformedHistoryError(
         f"op {op.index}: expected a transfer as a map of `from`, `to` and a numeric `amount`, got {op.value!r}"

@@ -93,7 +93,7 @@ class Agreement(Stepwise):
         AnomalyType("duplicate", "the same value was decided at two log indexes"),
         AnomalyType("forged", "a decided value claims to be an operation that its client never invoked"),
         AnomalyType("unproposed", "nobody proposed a decided value"),
-        AnomalyType("gap", "a node decided an index without the one before"),
+        AnomalyType("gap", "a node decided an index without the one before, or a snapshot of it"),
         AnomalyType("prefix", "two nodes delivered sequences, and neither is a prefix of the other"),
         AnomalyType("order", "two nodes delivered the same two values in opposite orders"),
     )
