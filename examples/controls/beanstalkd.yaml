@@ -3,6 +3,7 @@
 # Environments: process and vm.
 name: beanstalkd-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: examples/beanstalkd.py
   env: process

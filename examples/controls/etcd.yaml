@@ -3,6 +3,7 @@
 # Environments: process (as root), docker and vm.
 name: etcd-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: etcd
   env: process

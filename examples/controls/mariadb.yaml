@@ -3,6 +3,7 @@
 # Environments: process.
 name: mariadb-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: examples/mariadb.py
   env: process

@@ -3,6 +3,7 @@
 # Environments: process (as root).
 name: mongodb-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: examples/mongodb.py
   env: process

@@ -2,6 +2,7 @@
 # Environments: process.
 name: nats-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: nats
   env: process

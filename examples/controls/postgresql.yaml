@@ -3,6 +3,7 @@
 # Environments: process.
 name: postgresql-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: examples/postgresql.py
   env: process

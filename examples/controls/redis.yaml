@@ -3,6 +3,7 @@
 # Environments: process and vm.
 name: redis-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: redis
   env: process

@@ -4,6 +4,7 @@
 # Environments: process (as root) and docker.
 name: zookeeper-control
 baseline: false  # the last group takes its place
+clusters: 2
 defaults:
   system: zookeeper
   env: process
