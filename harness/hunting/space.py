@@ -306,6 +306,8 @@ def _why_left_out(space: SearchSpace, variants: Sequence[str]) -> str:
     one = replace(space.base, workload=space.workloads[0])
     if any(runnable(one, nemesis=[variant]) for variant in variants):
         return "a hunt injects them only if --nemesis names them"
+    if all(one.nodes < variant.nodes_min for variant in family.shapes if variant.weight):
+        return "the system has too few nodes"
     with suppress(UsageError):
         planned = looked_up(one)
         if obstacle := planned.environment.support(planned).obstacle(planned, family, shape):

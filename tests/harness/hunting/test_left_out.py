@@ -71,7 +71,9 @@ def test_faults_that_nemesis_does_not_name_are_left_out_on_purpose(hunt):
 
 
 def test_a_single_node_misses_no_partition(hunt):
-    assert not {"partition", "link"} & set(weakness(hunt(nodes=1)).names)
+    space = hunt(nodes=1)
+    assert not {"partition", "link"} & set(weakness(space).names)
+    assert any("partition" in note.names and mentions(note.subject, "few") for note in never_generated(space))
 
 
 @pytest.mark.needs("namespaces", "faketime", "fuse")
