@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import sys
 from pathlib import Path
 
 import pytest
@@ -16,7 +15,7 @@ from harness.planning.spec import RunSpec
 from tests.harness.systems.client_files import WHOLE
 from tests.text import mentions
 
-PROGRAMS = f"programs = [{sys.executable!r}]"
+PROGRAMS = "programs = ['true']"
 OF_THE_NETWORK = {"partition", "link", "lose-reply"}
 
 
