@@ -16,6 +16,7 @@ from harness.gating.change import Change
 from harness.gating.conditions import in_order, quoted, simple_conditions
 from harness.gating.edits import BLOCKS, TOP_LEVEL, Edit, Function, without_blocks
 from harness.gating.mutation.operators import SHIFTED, functions
+from harness.planning.renames import bound_in, names_in
 from harness.sim.triggers import Trigger, When, span_of
 
 BRANCHING = ast.If | ast.While | ast.match_case
@@ -60,11 +61,15 @@ def of_change(change: Change, changed: Sequence[Edit]) -> list[Case]:
     new: list[_Statement] = []
     old: list[_Statement] = []
     others: list[Case] = []
+    old_modules: list[ast.Module] = []
+    new_modules: list[ast.Module] = []
     of_code = (edit for edit in changed if edit.statements or edit.removed)
     for name, group in groupby(of_code, lambda edit: edit.file):
         file, edits = Path(name), list(group)
         after = ast.parse(file.read_bytes() if file.is_file() else b"")
         before = ast.parse(change.before(file))
+        old_modules.append(before)
+        new_modules.append(after)
         for edit in edits:
             if edit.function == TOP_LEVEL:
                 others += _outside_functions(edit, before, after)
@@ -76,6 +81,8 @@ def of_change(change: Change, changed: Sequence[Edit]) -> list[Case]:
     found = [case for one in (*new, *old) for case in _of_statement(one)]
     found += _boundaries(new, old)
     found += (*_numbers(new, old), *_numbers(old, new), *others)
+    found += _attributes(new, old, bound_in(new_modules) - names_in(old_modules))
+    found += _attributes(old, new, bound_in(old_modules) - names_in(new_modules))
     return list(dict.fromkeys(found))
 
 
@@ -161,6 +168,18 @@ def _numbers(own: Sequence[_Statement], other: Sequence[_Statement]) -> Iterator
 def _numbers_in(statement: _Statement) -> list[ast.Constant]:
     constants = (part for part in statement.parts if isinstance(part, ast.Constant))
     return [constant for constant in constants if isinstance(constant.value, int | float)]
+
+
+def _attributes(own: Sequence[_Statement], other: Sequence[_Statement], defined: set[str]) -> Iterator[Case]:
+    """Edits that use other state than before, and made no difference, lacked a run in which that state matters.
+
+    The names that only this version has ``defined``, such as a new helper's, stand for code that has cases itself.
+    """
+    known = defined | {part.attr for one in other for part in one.parts if isinstance(part, ast.Attribute)}
+    for statement in own:
+        for part in statement.parts:
+            if isinstance(part, ast.Attribute) and part.attr not in known:
+                yield statement.case(part, None, f"the use of {quoted(part)} made no difference")
 
 
 def _outside_functions(edit: Edit, before: ast.Module, after: ast.Module) -> Iterator[Case]:

@@ -121,6 +121,10 @@ def test_without_a_difference_every_case_must_be_covered(observed, before, after
         (module("return [n][-500:]"), module("m = [n]|return m[-500:]"), "passed"),
         (module("return [n][:MAX]", "MAX = 5"), module("return [n][:MAX]", "MAX = 6"), "weak"),
         (module("return n", "MAX = 5"), module("return n"), "weak"),
+        (module("return n.real"), module("return n.numerator"), "weak"),
+        (module("n.bit_length()|return n"), module("return n"), "weak"),
+        (module("return n.real"), module("m = n.real|return m"), "passed"),
+        (module("step.seen = n|return step.seen"), module("step.last = n|return step.last"), "passed"),
         (module("return n"), module("return floor(n)", "from math import floor"), "passed"),
         (
             module("return f(n)", "from math import ceil as f"),  # data
