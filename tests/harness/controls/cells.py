@@ -7,6 +7,7 @@ import signal
 import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -68,8 +69,6 @@ class FaultCell:
         """Why the mechanism is not expected to reach the server; empty if it is."""
         if self.mechanism is PARTITION and self.server.nodes == 1:
             return "one node"
-        if self.mechanism.name in self.server.excluded:
-            return "not in the adapter"
         if self.mechanism in (POWER_LOSS, DISK_ERROR) and self.environment == "docker":
             return "needs FUSE"
         if self.mechanism is CLOCK and self.server.is_go and self.environment != "vm":
@@ -78,7 +77,7 @@ class FaultCell:
 
     def run(self, splitbrain: Path, directory: Path) -> Outcome:
         schedule = directory / "schedule.yaml"
-        schedule.write_text(json.dumps({"format": 1, "faults": [self._fault()]}))
+        schedule.write_text(json.dumps({"format": 1, "faults": [self._fault(splitbrain)]}))
         command = [str(splitbrain), "test", *self._flags(), f"--schedule={schedule}"]
         code, last_line = _execute(command, directory, cwd=directory)
         run = directory / "store" / "latest"
@@ -97,10 +96,13 @@ class FaultCell:
     def _stop_s(self) -> float:
         return START_S + (self.server.isolation_s if self.mechanism is PARTITION else LENGTH_S)
 
-    def _fault(self) -> dict[str, Any]:
+    def _fault(self, splitbrain: Path) -> dict[str, Any]:
         family, _, shape = self.mechanism.variant.partition(":")
         if self.mechanism is DAMAGE and not self.server.has_checksums:
             shape = "lost-sector"
+        parameters = dict(self.mechanism.parameters)
+        if self.mechanism is DAMAGE and _chooses_files(splitbrain):
+            parameters |= {"file": self.server.file} if self.server.file else {"file_ppm": 500_000}
         # A replica would give the lost data back.
         nodes = self.server.nodes if self.mechanism is POWER_LOSS else 1
         return {
@@ -109,7 +111,7 @@ class FaultCell:
             "family": family,
             "shape": shape,
             "target": [f"n{number}" for number in range(nodes)],
-            "parameters": self.mechanism.parameters,
+            "parameters": parameters,
         }
 
     def _flags(self) -> list[str]:
@@ -157,6 +159,13 @@ CELLS: tuple[Cell, ...] = (
 )
 
 
+@cache
+def _chooses_files(splitbrain: Path) -> bool:
+    """Return whether a schedule can choose the file to damage. Up to 0.8.0, it is always the largest."""
+    listing = subprocess.run([splitbrain, "list", "nemeses", "disk"], capture_output=True, check=True)
+    return b"file_ppm" in listing.stdout
+
+
 def _execute(command: Sequence[str], directory: Path, cwd: Path) -> tuple[int, str]:
     """Run Splitbrain with its store and its output in ``directory``. Return its exit code and its conclusion."""
     log = directory / "output.log"
@@ -181,7 +190,9 @@ def _claim(run: Path) -> Claim:
     if not recorded or recorded[0].stop is None:
         raise UnobservedError("the run did not complete its fault")
     [fault] = recorded
-    return Claim(fault.took_effect, "took effect" if fault.took_effect else f"no effect ({fault.idle})")
+    text = "took effect" if fault.took_effect else f"no effect ({fault.idle or 'no reason given'})"
+    places = [f" on {file['path']} at {file['offset']}" for file in fault.detail.get("files", {}).values()]
+    return Claim(fault.took_effect, text + "".join(places))
 
 
 def _observation(run: Path) -> Observation:

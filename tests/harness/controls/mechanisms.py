@@ -31,6 +31,9 @@ class Observation(NamedTuple):
     def values(self, name: str) -> list[Any]:
         return [answer[name] for answer in self.answers if name in answer]
 
+    def longest_silence(self) -> tuple[float, float]:
+        return max(pairwise(self.values("time")), key=lambda gap: gap[1] - gap[0])
+
 
 class Sign(NamedTuple):
     is_shown: bool
@@ -48,8 +51,7 @@ def silence(_: Server, observation: Observation) -> Sign:
         connections.setdefault((answer["port"], answer["is_lasting"]), []).append(answer["time"])
     if {is_lasting for _, is_lasting in connections} != {True, False}:
         raise UnobservedError("the server did not answer on both a lasting connection and new ones")
-    gaps = list(pairwise(answer["time"] for answer in observation.answers))
-    begin, end = max(gaps, key=lambda gap: gap[1] - gap[0])
+    begin, end = observation.longest_silence()
     if end - begin < SILENCE_S:
         return Sign(False, f"went on answering; its longest silence was {end - begin:.1f} s")
     if any(times[0] > begin for times in connections.values()):
@@ -76,6 +78,16 @@ def lost_data(observation: Observation) -> Sign:
     return Sign(counts[-1] < max(counts), f"had {max(counts)} writes, and {counts[-1]} at the end")
 
 
+def restored_less(pattern: str, observation: Observation) -> Sign:
+    """The restarted server found much less than it had before. A kill alone may cost it its latest writes."""
+    found = re.search(pattern, observation.log)
+    if found is None:
+        raise UnobservedError("the server's log does not say what it restored")
+    begin, _ = observation.longest_silence()
+    had = max(answer.get("stored", 0) for answer in observation.answers if answer["time"] <= begin)
+    return Sign(int(found[1]) < 0.75 * had, f"had {had} writes, and logged: {found[0]}")
+
+
 def logged(pattern: str, observation: Observation) -> Sign:
     found = re.search(pattern, observation.log)
     if found is None:
@@ -95,6 +107,8 @@ def write_error(_: Server, observation: Observation) -> Sign:
 
 
 def damage(server: Server, observation: Observation) -> Sign:
+    if server.restored:
+        return restored_less(server.restored, observation)
     return logged(server.damage, observation) if server.damage else lost_data(observation)
 
 

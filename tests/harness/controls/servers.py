@@ -22,12 +22,14 @@ class Server:
     recovery: str = ""
     """its log's words for a crash recovery, if no setting makes it write without syncs"""
     damage: str = ""
-    """its log's words for a damaged file; without them, it must have lost data"""
+    """its log's words for a damaged file; without them or ``restored``, it must end with less data"""
+    restored: str = ""
+    """its log's words for the amount of data that it found, if it drops damaged records silently"""
+    file: str = ""
+    """the file to damage, if it also reads files whose damage it cannot notice; otherwise Splitbrain chooses"""
     has_checksums: bool = True
     """Without them, it could not notice a flipped bit, so a sector is zeroed instead."""
     is_go: bool = False
-    excluded: tuple[str, ...] = ()
-    """the mechanisms that its adapter does not offer"""
 
 
 SERVERS = (
@@ -36,13 +38,16 @@ SERVERS = (
         "PostgreSQL",
         ("process", "vm"),
         unsynced={"flags": "-c fsync=off"},
-        damage=r"page verification failed|invalid page in block|incorrect checksum|invalid magic number (?!0000)"
-        r"|incorrect resource manager data checksum|could not locate a valid checkpoint|contains invalid data",
+        file="db/pg_wal/0*",
+        # Even an intact log ends with a record of length 0, or with a page of zeros.
+        damage=r"incorrect resource manager data checksum|invalid resource manager|incorrect prev-link"
+        r"|invalid magic number (?!0000)|invalid record length.*got [1-9]|could not locate a valid checkpoint",
     ),
     Server(
         "mariadb",
         "MariaDB",
         unsynced={"flags": "--innodb-flush-log-at-trx-commit=2 --innodb-flush-log-at-timeout=600"},
+        file="db/ib_logfile0",
         damage=r"(?i)corrupt|checksum mismatch|missing FILE_CHECKPOINT|no valid checkpoint|incorrect information",
     ),
     Server(
@@ -52,6 +57,7 @@ SERVERS = (
         nodes=3,
         isolation_s=8,
         unsynced={"appendfsync": "no"},
+        file="appendonlydir/*.incr.aof",
         damage=r"Bad file format|Unexpected end of file|short read|Wrong RDB checksum|FATAL CONFIG FILE ERROR"
         r"|Invalid AOF manifest|Wrong signature",
         has_checksums=False,
@@ -73,15 +79,16 @@ SERVERS = (
         workload="register",
         isolation_s=8,
         unsynced={"flag": "-Dzookeeper.forceSync=no"},
+        file="version-2/log.*",
         damage=r"CRC check failed|Unable to load database|Last transaction was partial|invalid magic number",
-        excluded=("disk-error", "damage", "clock"),
     ),
     Server(
         "nats",
         "NATS",
         nodes=3,
         isolation_s=22,
-        damage=r"(?i)checksum|corrupt|malformed|bad message|bad record",
+        file="jetstream/$G/streams/elements/msgs/*.blk",
+        restored=r"Restored (\d+) messages",
         is_go=True,
     ),
     Server(
@@ -90,7 +97,8 @@ SERVERS = (
         nodes=3,
         isolation_s=16,
         recovery=r"Detected unclean shutdown",
+        file="journal/WiredTigerLog.*",
         damage=r"(?i)checksum (?:error|mismatch)|block checksum|hardware corruption|corrupted|WT_TRY_SALVAGE",
     ),
-    Server("beanstalkd", "beanstalkd", unsynced={"flags": "-F"}, has_checksums=False),
+    Server("beanstalkd", "beanstalkd", unsynced={"flags": "-F"}, file="binlog.*", has_checksums=False),
 )

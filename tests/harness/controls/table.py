@@ -45,8 +45,8 @@ def _run(cell: Cell, options: argparse.Namespace) -> Outcome:
     """A fault that proved nothing gets a second try, as the machine may have been busy. A disagreement gets none."""
     outcome = _attempt(cell, options)
     if outcome.result is Result.UNPROVEN and isinstance(cell, FaultCell):
-        outcome = _attempt(cell, options)
-        outcome = outcome._replace(detail=f"(second try) {outcome.detail}")
+        second = _attempt(cell, options)
+        outcome = Outcome(second.result, f"{second.detail} (first try: {outcome.detail})")
     print(f"{cell.name:<31} {outcome.result.value:<12}  {outcome.detail}", flush=True)  # noqa: T201
     return outcome
 

@@ -40,6 +40,10 @@ def reported(name, *values):
     return Observation([{"time": time, "port": 1, name: value} for time, value in enumerate(values)], "")
 
 
+def restarted(stored, line):
+    return Observation([{"time": time, "stored": stored} for time in AROUND_FAULT], line)
+
+
 def logged(line):
     return Observation([], f"starting\n{line}\nready\n")
 
@@ -76,6 +80,7 @@ def test_a_claim_must_match_the_sign(took_effect, is_shown, is_reachable, expect
         (DISK_ERROR, "redis", logged("write: Read-only file system"), logged("a read-only replica")),
         (DAMAGE, "etcd", logged("wal: crc mismatch"), logged("wal: opened")),
         (DAMAGE, "beanstalkd", reported("stored", 9, 4), reported("stored", 9, 9)),
+        (DAMAGE, "nats", restarted(40, "Restored 20 messages"), restarted(40, "Restored 39 messages")),
         (CLOCK, "redis", reported("clock", 50, 51 + OFFSET_S, 52), reported("clock", 50, 55, 52)),
     ],
 )

@@ -1,4 +1,4 @@
-"""The example's PostgreSQL with an observer. It has data checksums, without which it cannot notice a damaged page."""
+"""The example's PostgreSQL with an observer."""
 
 from __future__ import annotations
 
@@ -22,5 +22,4 @@ class Probe:
 
 
 postgresql = example("postgresql")
-postgresql.CREATE = postgresql.CREATE.replace("initdb", "initdb --data-checksums")
 globals().update(observed(postgresql, {postgresql.port: Probe}))

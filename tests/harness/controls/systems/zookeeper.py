@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Mapping
 from contextlib import closing
+from pathlib import Path
 
 from observer import TIMEOUT_S, Status, Stream, observe
 
@@ -33,21 +35,29 @@ class Session(Stream):
 
 
 class Probe:
-    """Keeps a session. A server without a quorum grants none, and says so in answer to the command ``srvr``."""
+    """Keeps a session. A server without a quorum grants none, and says so in answer to the command ``srvr``.
+
+    The command ``cons`` says when each session's connection was established, by the server's clock.
+    """
 
     def __init__(self, host: str, port: int) -> None:
         self.endpoint = host, port
         self.session: Session | None = None
 
+    def command(self, word: bytes) -> str:
+        with closing(Stream(*self.endpoint)) as stream:
+            stream.send(word)
+            return stream.file.read().decode()
+
     def status(self) -> Status:
+        status: Status = {"sees_peers": True}
         if self.session is None:
-            with closing(Stream(*self.endpoint)) as command:
-                command.send(b"srvr")
-                if "not currently serving" in command.line():
-                    return {"sees_peers": False}
+            if "not currently serving" in self.command(b"srvr"):
+                return {"sees_peers": False}
             self.session = Session(*self.endpoint)
+            status["clock"] = max(map(int, re.findall(r"est=(\d+)", self.command(b"cons")))) / 1000
         versions = [self.session.version(zookeeper.path(key).encode()) for key in KEYS]
-        return {"sees_peers": True, "stored": sum(versions)}
+        return {**status, "stored": sum(versions)}
 
     def close(self) -> None:
         if self.session is not None:
@@ -60,6 +70,8 @@ class Observed(zookeeper.ZooKeeper):
     def command(self, place: Place) -> list[str]:
         observe(place, {zookeeper.PORT: Probe})
         *java, main, configuration = super().command(place)
+        path = Path(configuration)
+        path.write_text(path.read_text().replace("whitelist=srvr", "whitelist=srvr,cons"))
         return [*java, *place.config.get("flag", "").split(), main, configuration]
 
 
