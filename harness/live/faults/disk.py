@@ -1,7 +1,8 @@
 """Corrupts or wipes a stopped node's data, and restores them, by running shell scripts on the node's machine.
 
 Corruption alters one file (damager.py chooses it) and saves copies of the original and the corrupted version. The
-original is restored only if the node has not modified the corrupted file since.
+original is restored only if the node has not modified the corrupted file since. A node may try to repair the file,
+and exit all the same. So a fault that chooses its file also saves the whole directory, which such a node gets back.
 
 A wipe moves all files, or only the snapshots, aside. They are restored if the node refuses to start without them.
 """
@@ -117,11 +118,15 @@ def _snapshot_loss(place: str, aside: str) -> str:
 
 def _change(place: str, aside: str, damage: Damage, name: str) -> str:
     change = _CHANGES[damage.how].replace("{mask}", str(1 << damage.position_ppm % 8))
-    locate = _AT_WRITTEN_BYTE if damage.file or damage.file_ppm is not None else _AT_ANY_BYTE
+    chooses_file = damage.file or damage.file_ppm is not None
+    locate = _AT_WRITTEN_BYTE if chooses_file else _AT_ANY_BYTE
+    save_all = (
+        f"rm -rf {aside}/all; cp -a . {aside}/all 2>/dev/null || rm -rf {aside}/all" if chooses_file else ":"
+    )
     return (
         f"set -e; mkdir -p {aside}; cd {place}; f={shlex.quote(f'./{name}')}; "
         '[ -s "$f" ] || { echo 0 0; exit 0; }; '
-        f'n=$(wc -c < "$f"); ppm={damage.position_ppm}; {locate}; '
+        f'n=$(wc -c < "$f"); ppm={damage.position_ppm}; {locate}; {save_all}; '
         f'cp -f "$f" {aside}/before; {_while_writable(change)}; '
         'sync "$f" 2>/dev/null || true; '  # a power loss must not undo the damage
         f'cp -f "$f" {aside}/after; printf %s "$f" > {aside}/name; '
@@ -136,18 +141,21 @@ def _while_writable(script: str) -> str:
     return f'mode=$(stat -c %a "$f"); chmod u+w "$f"; {script}; chmod "$mode" "$f"'
 
 
-def mend(remote: Remote, folder: str) -> None:
-    """Undo ``corrupt`` or ``wipe`` for a node that is down. Raises RemoteError."""
+def mend(remote: Remote, folder: str, *, has_exited: bool = False) -> None:
+    """Undo ``corrupt`` or ``wipe`` for a node that is down. ``has_exited``: by itself. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
     restore = _while_writable(f'cp {aside}/before "$f"')
+    is_modified = f'! cmp -s {place}/"$(cat {aside}/name)" {aside}/after'
+    prefer_all = f"if [ -d {aside}/all ] && {is_modified}; then mv {aside}/all {aside}/lost; fi; "
     checked(
         remote,
-        f"if [ -d {aside}/lost ]; then cd {place}; "
+        f"{prefer_all if has_exited else ''}if [ -d {aside}/lost ]; then cd {place}; "
         f"[ -f {aside}/cleared ] || find . -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +; touch {aside}/cleared; "
-        f"find {aside}/lost -mindepth 1 -maxdepth 1 -exec mv {{}} . ';'; rm -rf {aside}; fi; "
+        f"find {aside}/lost -mindepth 1 -maxdepth 1 -exec mv {{}} . ';'; "
+        f"find . '(' -type f -o -type d ')' -exec sync {{}} + 2>/dev/null; rm -rf {aside}; fi; "
         f"if [ -d {aside}/snapshots ]; then cp -Rn {aside}/snapshots/. {place}; rm -rf {aside}; fi; "
         f"[ -f {aside}/name ] || exit 0; f={place}/$(cat {aside}/name); "
-        f'if cmp -s "$f" {aside}/after; then {restore}; fi; rm -rf {aside}',
+        f'if cmp -s "$f" {aside}/after; then {restore}; sync "$f" 2>/dev/null; fi; rm -rf {aside}',
         repeatable=True,
     )
 

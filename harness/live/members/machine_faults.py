@@ -176,7 +176,7 @@ class Machine:
         async with self._member.changing:
             await runner.set_serving(is_serving=self._member.initialised)
             begun = self._lost and (runner.exit_status or 0) < 0
-            await (runner.keep() if runner.up or begun else runner.mend())
+            await (runner.keep() if runner.up or begun else runner.mend(has_exited=bool(self._member.end)))
             self._damaged = 0
 
     # --- processor and memory -------------------------------------------------------------------------------

@@ -103,6 +103,28 @@ def test_a_read_only_file_is_damaged_and_restored_with_its_mode(shell, data):
     assert (data / "wal").stat().st_mode & 0o777 == 0o400
 
 
+@pytest.mark.parametrize(
+    ("has_exited", "repairs", "expected"),
+    [
+        (True, True, {"wal": "written", "db": "old"}),
+        (True, False, {"wal": "written", "db": "new"}),
+        (False, True, {"wal": "repaired", "db": "new"}),
+    ],
+)
+def test_a_node_that_exits_after_its_own_repair_gets_all_its_data_back(
+    shell, data, has_exited, repairs, expected
+):
+    (data / "wal").write_text("written")
+    (data / "db").write_text("old")
+    disk.corrupt(shell, str(data), Damage("truncated", file="wal"), "wal")
+    (data / "db").write_text("new")
+    if repairs:
+        (data / "wal").write_text("repaired")
+    disk.mend(shell, str(data), has_exited=has_exited)
+    assert {path.name: path.read_text() for path in data.iterdir()} == expected
+    assert list(data.parent.iterdir()) == [data]
+
+
 def test_damage_varies_between_the_files_that_a_node_writes_and_reads_again(shell, data):
     (data / "config").write_text("written before the start")
     with closing(Damager(is_local=True)) as damager:
