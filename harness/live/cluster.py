@@ -54,7 +54,7 @@ from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
 from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival, LockPointPort
-from nemeses.port import Damage, DamagedFile, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
+from nemeses.port import Damage, DamagedFile, DataPort, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nemeses.services import Services
 from nemeses.types.disk import LOST
 from nemeses.types.lose_reply import CLIENTS, ReplyLoss
@@ -132,6 +132,7 @@ class LiveCluster(LiveRuntime):
         self._recovers_from_disk_errors = bool(subject.sut.promises.recovers_from_disk_errors)
         self._roster = Roster(self, spec, subject.membership)
         self.own = system is not None
+        self._damages_files = not self.own and DataPort in (subject.interfaces or ())
         self.traced = self.own or subject.adapter is not None
         """whether each incarnation of a node has a trace, written by the node or by its probes"""
         self.means: dict[str, str] = {}
@@ -218,6 +219,8 @@ class LiveCluster(LiveRuntime):
             await cancel_all(tasks)
         for operator in self._operators:
             await operator.set_up()
+        if self._damages_files:
+            await asyncio.gather(*(member.machine.copy_data() for member in awake))
         await self._cost_meter.begin()
         self.begin()
         if guest_kernel.is_running():

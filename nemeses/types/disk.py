@@ -380,7 +380,8 @@ FAMILY = Family(
     "A corruption fault kills the node, modifies one file and restarts the node. If the node refuses to "
     "start, the file is restored when the fault ends. Generated faults of third-party nodes have a `file_ppm`, and "
     "may restart the node once before the damage, to see which files it reads. With `file` or `file_ppm`, the "
-    "position in a real file counts only bytes that are not zero. With neither, the largest file is damaged. "
+    "position in a real file counts only bytes that were written during the run. With neither, the largest file is "
+    "damaged. "
     "Generated schedules corrupt at most a minority of the "
     "nodes. A hybrid's voters are spared while there are fewer than three.",
 )

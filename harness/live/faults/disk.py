@@ -19,6 +19,8 @@ from nemeses.types.disk import LOST, PPM
 from nodes.wal import SUMMARY
 
 SECTOR = 512
+AT_START = ".at-start"
+"""ends the name of the copy that shows which bytes a node has written while it served"""
 
 # shell variables: $f is the file, $n its length, $at the offset of the damage
 _CHANGES = {
@@ -34,15 +36,21 @@ _CHANGES = {
 }
 
 
-# Halves the range that has the wanted nonzero byte, because to list all such bytes of a large file is slow.
+# Sets $at to one of the bytes that differ from the file's copy $old, or if none does, to one that is not zero.
+# It halves the range that has the wanted byte, because to list all such bytes of a large file is slow.
 _AT_WRITTEN_BYTE = (
-    'part() { tail -c "+$((at + 1))" "$f" | head -c "$1"; }; written() { part "$1" | tr -d "\\000" | wc -c; }; '
-    'at=0; len=$n; total=$(written "$n"); [ "$total" -gt 0 ] || { echo 0 0; exit 0; }; '
+    'differing() { cmp -l -i "$at" -n "$1" "$f" "$old" 2>/dev/null || true; }; '
+    'written() { if [ "$old" = /dev/zero ]; then tail -c "+$((at + 1))" "$f" | head -c "$1" | tr -d "\\000" | wc -c; '
+    'else differing "$1" | wc -l; fi; }; '
+    "at=0; len=$n; total=0; "
+    'if [ -f "$old" ]; then chmod u+w "$old"; truncate -s ">$n" "$old"; total=$(written "$n"); fi; '
+    'if [ "$total" -eq 0 ]; then old=/dev/zero; total=$(written "$n"); fi; '
+    '[ "$total" -gt 0 ] || { echo 0 0; exit 0; }; '
     f"skip=$((total * ppm / {PPM})); "
     'while [ "$len" -gt 65536 ]; do half=$((len / 2)); found=$(written "$half"); '
     'if [ "$skip" -lt "$found" ]; then len=$half; '
     "else skip=$((skip - found)); at=$((at + half)); len=$((len - half)); fi; done; "
-    'set -- $(part "$len" | cmp -l - /dev/zero 2>/dev/null | sed -n "$((skip + 1))p"); at=$((at + $1 - 1))'
+    'set -- $(differing "$len" | sed -n "$((skip + 1))p"); at=$((at + $1 - 1))'
 )
 _AT_ANY_BYTE = f"at=$((n * ppm / {PPM}))"
 
@@ -66,6 +74,17 @@ def data_files(remote: Remote, folder: str, damage: Damage) -> list[DataFile]:
     return files
 
 
+def copy_at_start(remote: Remote, folder: str) -> None:
+    """Copy the files of a node that is about to serve. It is running, so a file may vanish meanwhile."""
+    copy = shlex.quote(folder + AT_START)
+    checked(remote, f"rm -rf {copy}; cp -R {shlex.quote(folder)} {copy} 2>/dev/null; true", repeatable=True)
+
+
+def delete_copy_at_start(remote: Remote, folder: str) -> None:
+    copy = shlex.quote(folder + AT_START)
+    checked(remote, f"chmod -R u+w {copy} 2>/dev/null; rm -rf {copy}", repeatable=True)
+
+
 def largest(remote: Remote, folder: str, damage: Damage) -> list[str]:
     """Name the largest file that ``damage`` may change, if there is one. Raises RemoteError."""
     script = f"cd {shlex.quote(folder)} && {_find(damage)} -exec ls -S {{}} + | head -n 1"
@@ -80,7 +99,8 @@ def _find(damage: Damage) -> str:
 def corrupt(remote: Remote, folder: str, damage: Damage, name: str) -> tuple[int, int]:
     """Corrupt a stopped node's file. Return the offset, and the number of bytes affected. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
-    offset, changed = _numbers(remote, folder, _change(place, aside, damage, name), 2)
+    old = shlex.quote(f"{folder}{AT_START}/{name}")
+    offset, changed = _numbers(remote, folder, f"old={old}; {_change(place, aside, damage, name)}", 2)
     return offset, changed
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from harness.live.faults import disk
 from harness.live.members.member import Member
 from harness.live.members.throttle import FULL_PERCENT, Throttle
 from nemeses.port import Damage, DamagedFile, DiskTrouble, NodeState
@@ -59,6 +60,7 @@ class Machine:
         self.outlived = False
         """Whether the previous incarnation ended by a disk fault that had already been healed. This happens if the
         node was paused during the fault, and met the error only when it went on. A memory limit can do the same."""
+        self._has_copy = False
         self._damaged = 0
         self._lost = False
         """whether the fault that damaged the node's data took the whole disk"""
@@ -112,6 +114,8 @@ class Machine:
         await self._throttle.set(FULL_PERCENT)
         if (clock := self._member.runner.fake_clock) is not None:
             clock.close()
+        if self._has_copy:
+            await self._member.runner.on_data(disk.delete_copy_at_start)
 
     # --- disk -----------------------------------------------------------------------------------------------
 
@@ -147,6 +151,11 @@ class Machine:
             await member.kill()
             await runner.on_data(runner.damager.begin_trial, damage)
             return True
+
+    async def copy_data(self) -> None:
+        """Keep the data as the set-up has left them, so that damage can go to what the workload writes."""
+        self._has_copy = True
+        await self._member.runner.on_data(disk.copy_at_start)
 
     async def damaged_file(self) -> DamagedFile | None:
         runner = self._member.runner

@@ -73,6 +73,23 @@ def test_damage_passes_over_holes_and_zeros(shell, data, position_ppm, offset):
     assert (data / "wal").read_bytes()[offset] != before[offset]
 
 
+@pytest.mark.parametrize(("position_ppm", "offset"), [(0, 100_000), (499_999, 100_009), (999_999, 200_009)])
+def test_damage_goes_to_bytes_that_were_written_after_the_start(shell, data, position_ppm, offset):
+    (data / "wal").write_bytes(b"s" * 200_000)
+    (data / "catalog").write_bytes(b"\0s")
+    disk.copy_at_start(shell, str(data))
+    with (data / "wal").open("r+b") as file:
+        for place in (100_000, 200_000):
+            file.seek(place)
+            file.write(b"w" * 10)
+    damage = Damage("bit-flip", position_ppm, file="*")
+    assert disk.corrupt(shell, str(data), damage, "wal") == (offset, 1)
+    assert disk.corrupt(shell, str(data), damage, "catalog") == (1, 1)
+    disk.delete_copy_at_start(shell, str(data))
+    disk.forget(shell, str(data))
+    assert list(data.parent.iterdir()) == [data]
+
+
 @pytest.mark.parametrize(
     ("choice", "path"),
     [
