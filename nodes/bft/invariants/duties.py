@@ -30,6 +30,7 @@ from nodes.bft.messages import (
     Statement,
     Status,
 )
+from nodes.description import WatchesHosts
 from nodes.design_choices import departs
 from nodes.invariants.declared import Step
 from nodes.invariants.tables import Tables
@@ -59,7 +60,7 @@ LIMITS: dict[str, Any] = {
 }
 
 
-class Duties:
+class Duties(WatchesHosts):
     """A node holds nothing forged, and does all that its authentic messages, requests and timers oblige it to."""
 
     tolerates_byzantine = True

@@ -17,6 +17,7 @@ from nodes.bft.invariants.duties import Duties
 from nodes.bft.invariants.observed import encode, is_board
 from nodes.bft.invariants.voting import Voting
 from nodes.bft.messages import PREVOTE, Checkpoint, Chunk, ChunkRequest, Decided, Locked, Offer, Spoke
+from nodes.description import WatchesHosts
 from nodes.design_choices import departs
 from nodes.invariants.trial_choices import TrialChoices
 from nodes.kernel import Effect, Now, Persist, Receive, Send, Start, Stored, Timer
@@ -31,7 +32,7 @@ RECORDS_MAX, CHUNKS_MAX = 200, 64
 """a longer log or download takes too long"""
 
 
-class Recovery:
+class Recovery(WatchesHosts):
     """A restart would restore a node's state, votes and lock, even if it had to download its snapshot again."""
 
     tolerates_byzantine = True

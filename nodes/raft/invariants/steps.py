@@ -172,7 +172,8 @@ class RaftState(WatchesHosts, WatchesSyncs):
         """Return a new Raft of the node ``name`` that has started from ``records``."""
         if name not in self.hosts:
             return restarts.plain_raft(self._cluster.nodes[name], now, records)
-        return self.hosts[name].restarted(records)
+        restarted: Raft = self.hosts[name].restarted(records)
+        return restarted
 
 
 _WITH_SENDERS_TERM = {Heartbeat, HeartbeatReply, Append, Appended, InstallSnapshot, Vote, PreVote}
