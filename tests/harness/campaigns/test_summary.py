@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 from markdown_it import MarkdownIt
 
+from harness.campaigns.caveats import limitations
 from harness.campaigns.display import run_line
 from harness.campaigns.gate import Judgement
 from harness.campaigns.journal_entry import figures
@@ -33,12 +34,13 @@ def test_a_failure_has_its_whole_explanation_and_every_kind_of_anomaly():
 
 def test_a_warning_of_valid_runs_is_shown_once(capsys):
     runs = [entry(n, why=f"takeover: none took less than {n} ms") for n in (1, 2)] + [entry(3)]
+    judgement = Judgement(True, [], 0, limitations=limitations(runs))
     say_outcome(
         SimpleNamespace(figures=figures(runs), runs=runs, known=[], baseline=[], trend=[]),
-        PASSED,
+        judgement,
         Path("page"),
     )
-    for text in (capsys.readouterr().out, summary("c", runs, [], [], PASSED)):
+    for text in (capsys.readouterr().out, summary("c", runs, [], [], judgement)):
         assert text.count("warning") == 1
         assert mentions(text, "2 valid runs", "runs/1", "takeover: none took")
 
