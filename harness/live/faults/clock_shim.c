@@ -1,8 +1,8 @@
 /*
  * A library that is preloaded into the processes of a node, and gives them its clocks. clock_shim.py controls it.
  *
- * It shifts readings of the wall clock and of the monotonic clocks, and translates timeouts and deadlines. A wait
- * keeps the length that it had when it began. File times and CPU-time clocks stay true.
+ * It shifts readings of the wall clock and of the monotonic clocks, and translates timeouts and deadlines. A later
+ * fault does not shorten a wait that has begun. File times, CPU-time clocks and the intervals of timers stay true.
  *
  * It also notes when a process that serves requests reads a shifted clock. A launcher or an exporter may see a clock
  * fault although the server does not, so their readings are not noted.
@@ -15,6 +15,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <mqueue.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
@@ -42,8 +43,8 @@
 #define YOUNG_NS 500000000
 #define DESCRIPTORS 1024
 #define PORTS_MAX 64
-/* No machine has been up for this long, and no wall clock shows less. So a deadline's size tells its clock. */
-#define UPTIME_MAX_S 500000000
+/* No wall clock is this far behind, and few waits take decades. So a deadline's size tells its clock. */
+#define BEHIND_MAX_S 100000000
 /* A later time stands for "never". */
 #define NEVER_S 8000000000LL
 
@@ -152,7 +153,8 @@ static long long skew_ns(const struct setting *setting, enum clock clock) {
 
 static int is_request_pipe(int fd) {
     struct stat file;
-    return !fstat(fd, &file) && S_ISFIFO(file.st_mode) && (long long)file.st_ino == state->request_pipe;
+    if (NEXT(syscall)(SYS_fstat, fd, &file)) return 0; /* older C libraries export no fstat */
+    return S_ISFIFO(file.st_mode) && (long long)file.st_ino == state->request_pipe;
 }
 
 static ssize_t after_read(int fd, ssize_t count) {
@@ -315,24 +317,47 @@ static int true_ms(int ms) {
     return exact >= INT_MAX ? INT_MAX : (int)exact + ((int)exact < exact);
 }
 
+static enum clock clock_of(const struct timespec *deadline) {
+    return deadline->tv_sec > true_ns(CLOCK_REALTIME) / SECOND - BEHIND_MAX_S ? WALL : MONOTONIC;
+}
+
+static long long true_now_ns(enum clock clock) {
+    return true_ns(clock == WALL ? CLOCK_REALTIME : CLOCK_MONOTONIC);
+}
+
 /* Translate a deadline on one of the node's clocks, as true_length does. */
 static const struct timespec *true_deadline(const struct timespec *deadline, struct timespec *room) {
     if (!is_ordinary(deadline)) return deadline;
-    enum clock clock = deadline->tv_sec > UPTIME_MAX_S ? WALL : MONOTONIC;
+    enum clock clock = clock_of(deadline);
     struct setting setting = present_setting();
     if (!setting.offset_ns[clock] && !setting.rate_ppm[clock]) return deadline;
-    long long now_ns = true_ns(clock == WALL ? CLOCK_REALTIME : CLOCK_MONOTONIC);
+    long long now_ns = true_now_ns(clock);
     long long left_ns = to_ns(deadline) - now_ns - skew_ns(&setting, clock);
     *room = bounded(now_ns + left_ns * PPM / (PPM + setting.rate_ppm[clock]) + 1000);
     return room;
 }
+
+/* Return whether a wait has timed out too early, because its clock was set back or slowed down meanwhile. */
+static int is_early(const struct timespec *deadline) {
+    if (!is_ordinary(deadline)) return 0;
+    enum clock clock = clock_of(deadline);
+    struct setting setting = present_setting();
+    return true_now_ns(clock) + skew_ns(&setting, clock) < to_ns(deadline);
+}
+
+/* Repeat a call whose result shows a timeout, until the node's own clock has reached the deadline. */
+#define UNTIL(deadline, call, has_timed_out) ({ \
+    __typeof__(call) result; \
+    do result = (call); while ((has_timed_out) && is_early(deadline)); \
+    result; \
+})
 
 #define LENGTH(length) true_length(length, &(struct timespec){0})
 #define DEADLINE(deadline) true_deadline(deadline, &(struct timespec){0})
 
 int clock_nanosleep(clockid_t id, int flags, const struct timespec *time, struct timespec *rest) {
     if (kind_of(id) == OTHER) return NEXT(clock_nanosleep)(id, flags, time, rest);
-    if (flags & TIMER_ABSTIME) return NEXT(clock_nanosleep)(id, flags, DEADLINE(time), rest);
+    if (flags & TIMER_ABSTIME) return UNTIL(time, NEXT(clock_nanosleep)(id, flags, DEADLINE(time), rest), !result);
     double factor = stretch();
     int error = NEXT(clock_nanosleep)(id, flags, LENGTH(time), rest);
     if (error == EINTR && rest) *rest = bounded(to_ns(rest) / factor);
@@ -395,10 +420,11 @@ int select(int count, fd_set *in, fd_set *out, fd_set *bad, struct timeval *leng
     return result;
 }
 
+/* A stretched interval would outlast the fault. */
 static struct itimerspec true_timer(const struct itimerspec *timer, int is_absolute) {
     const struct timespec *first = &timer->it_value;
     return (struct itimerspec){
-        .it_interval = *LENGTH(&timer->it_interval),
+        .it_interval = timer->it_interval,
         .it_value = is_absolute ? *DEADLINE(first) : *LENGTH(first),
     };
 }
@@ -425,27 +451,60 @@ int timer_settime(timer_t id, int flags, const struct itimerspec *timer, struct 
     return NEXT_OF(timer_settime, "GLIBC_2.3.3")(id, flags, &translated, old);
 }
 
+/* A wait for a condition cannot be repeated, since a signal could be lost in between. But it may end for no reason. */
 int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *deadline) {
-    return NEXT_OF(pthread_cond_timedwait, "GLIBC_2.3.2")(condition, lock, DEADLINE(deadline));
+    int error = NEXT_OF(pthread_cond_timedwait, "GLIBC_2.3.2")(condition, lock, DEADLINE(deadline));
+    return error == ETIMEDOUT && is_early(deadline) ? 0 : error;
 }
 
 int pthread_cond_clockwait(pthread_cond_t *condition, pthread_mutex_t *lock, clockid_t id,
                            const struct timespec *deadline) {
-    return NEXT(pthread_cond_clockwait)(condition, lock, id, DEADLINE(deadline));
+    int error = NEXT(pthread_cond_clockwait)(condition, lock, id, DEADLINE(deadline));
+    return error == ETIMEDOUT && is_early(deadline) ? 0 : error;
 }
 
-#define WAITS_UNTIL(timed, clocked, type) \
+#define WAITS_UNTIL(timed, clocked, type, has_timed_out) \
     int timed(type *object, const struct timespec *deadline) { \
-        return NEXT(timed)(object, DEADLINE(deadline)); \
+        return UNTIL(deadline, NEXT(timed)(object, DEADLINE(deadline)), has_timed_out); \
     } \
     int clocked(type *object, clockid_t id, const struct timespec *deadline) { \
-        return NEXT(clocked)(object, id, DEADLINE(deadline)); \
+        return UNTIL(deadline, NEXT(clocked)(object, id, DEADLINE(deadline)), has_timed_out); \
     }
+#define SETS_TIMEOUT (result == -1 && errno == ETIMEDOUT)
+#define RETURNS_TIMEOUT (result == ETIMEDOUT)
 
-WAITS_UNTIL(sem_timedwait, sem_clockwait, sem_t)
-WAITS_UNTIL(pthread_mutex_timedlock, pthread_mutex_clocklock, pthread_mutex_t)
-WAITS_UNTIL(pthread_rwlock_timedrdlock, pthread_rwlock_clockrdlock, pthread_rwlock_t)
-WAITS_UNTIL(pthread_rwlock_timedwrlock, pthread_rwlock_clockwrlock, pthread_rwlock_t)
+WAITS_UNTIL(sem_timedwait, sem_clockwait, sem_t, SETS_TIMEOUT)
+WAITS_UNTIL(pthread_mutex_timedlock, pthread_mutex_clocklock, pthread_mutex_t, RETURNS_TIMEOUT)
+WAITS_UNTIL(pthread_rwlock_timedrdlock, pthread_rwlock_clockrdlock, pthread_rwlock_t, RETURNS_TIMEOUT)
+WAITS_UNTIL(pthread_rwlock_timedwrlock, pthread_rwlock_clockwrlock, pthread_rwlock_t, RETURNS_TIMEOUT)
+
+int pthread_timedjoin_np(pthread_t thread, void **value, const struct timespec *deadline) {
+    return UNTIL(deadline, NEXT(pthread_timedjoin_np)(thread, value, DEADLINE(deadline)), RETURNS_TIMEOUT);
+}
+
+int pthread_clockjoin_np(pthread_t thread, void **value, clockid_t id, const struct timespec *deadline) {
+    return UNTIL(deadline, NEXT(pthread_clockjoin_np)(thread, value, id, DEADLINE(deadline)), RETURNS_TIMEOUT);
+}
+
+int mq_timedsend(mqd_t queue, const char *message, size_t size, unsigned rank, const struct timespec *deadline) {
+    return UNTIL(deadline, NEXT(mq_timedsend)(queue, message, size, rank, DEADLINE(deadline)), SETS_TIMEOUT);
+}
+
+ssize_t mq_timedreceive(mqd_t queue, char *message, size_t size, unsigned *rank, const struct timespec *deadline) {
+    return UNTIL(deadline, NEXT(mq_timedreceive)(queue, message, size, rank, DEADLINE(deadline)), SETS_TIMEOUT);
+}
+
+/* The threads of C11. Older C libraries lack their header. */
+enum { THREAD_SUCCESS = 0, THREAD_TIMEOUT = 4 };
+
+int cnd_timedwait(void *condition, void *lock, const struct timespec *deadline) {
+    int result = NEXT(cnd_timedwait)(condition, lock, DEADLINE(deadline));
+    return result == THREAD_TIMEOUT && is_early(deadline) ? THREAD_SUCCESS : result;
+}
+
+int mtx_timedlock(void *lock, const struct timespec *deadline) {
+    return UNTIL(deadline, NEXT(mtx_timedlock)(lock, DEADLINE(deadline)), result == THREAD_TIMEOUT);
+}
 
 /* The standard libraries of Rust and C++ wait on futexes through this function. */
 long syscall(long number, ...) {
@@ -456,7 +515,9 @@ long syscall(long number, ...) {
     for (int i = 0; i < 6; i++) words[i] = va_arg(rest, long);
     va_end(rest);
     int operation = number == SYS_futex ? (int)words[1] & FUTEX_CMD_MASK : -1;
-    if (operation == FUTEX_WAIT) words[3] = (long)true_length((const struct timespec *)words[3], &room);
-    if (operation == FUTEX_WAIT_BITSET) words[3] = (long)true_deadline((const struct timespec *)words[3], &room);
-    return NEXT(syscall)(number, words[0], words[1], words[2], words[3], words[4], words[5]);
+    const struct timespec *time = (const struct timespec *)words[3];
+    if (operation == FUTEX_WAIT) words[3] = (long)true_length(time, &room);
+    if (operation == FUTEX_WAIT_BITSET) words[3] = (long)true_deadline(time, &room);
+    long result = NEXT(syscall)(number, words[0], words[1], words[2], words[3], words[4], words[5]);
+    return operation == FUTEX_WAIT_BITSET && SETS_TIMEOUT && is_early(time) ? 0 : result;
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import tempfile
 from contextlib import ExitStack, suppress
@@ -15,21 +16,30 @@ NAME = "libsplitbrain-clock.so"
 SOURCE = Path(__file__).with_suffix(".c")
 FLAGS = ("-shared", "-fPIC", "-nostdlib", "-s", "-U_FORTIFY_SOURCE", "-fno-stack-protector", "-Wl,-z,lazy")
 """The library is linked with no C library, so that it also works with that of a container."""
+LIBDL = (("-Wl,--no-as-needed", "-l:libdl.so.2"), ())
+"""The flags to try in turn. Before glibc 2.34, a program has ``dlsym`` only if libdl is loaded; musl lacks that."""
 SEPARATORS = frozenset(": ")
 """``LD_PRELOAD`` cannot name a path that has one of these"""
 OTHER_PLACES = ("/var/tmp", "/dev/shm")  # noqa: S108  it gets a private directory there
 
 
-@cache
 def compiled() -> bytes:
     """Return the compiled library, or b"" if this machine cannot compile it."""
+    compiler = shutil.which("cc")
+    return _compiled_by(compiler) if compiler else b""
+
+
+@cache
+def _compiled_by(compiler: str) -> bytes:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, NAME)
-        try:
-            subprocess.run(["cc", *FLAGS, "-o", str(path), str(SOURCE)], capture_output=True, check=True)
-        except (OSError, subprocess.CalledProcessError):
-            return b""
-        return path.read_bytes()
+        for libdl in LIBDL:
+            with suppress(OSError, subprocess.CalledProcessError):
+                subprocess.run(
+                    [compiler, *FLAGS, "-o", path, SOURCE, *libdl], capture_output=True, check=True
+                )
+                return path.read_bytes()
+    return b""
 
 
 def install(folder: Path, cleanup: ExitStack) -> Path:

@@ -97,6 +97,12 @@ def condition():
     libc.pthread_cond_timedwait(waited, lock, soon(time.CLOCK_REALTIME))
 
 
+def c11_condition():
+    waited, lock = ctypes.create_string_buffer(64), ctypes.create_string_buffer(64)
+    libc.mtx_lock(lock)
+    libc.cnd_timedwait(waited, lock, soon(time.CLOCK_REALTIME))
+
+
 def timer():
     fd = libc.timerfd_create(time.CLOCK_MONOTONIC, 0)
     libc.timerfd_settime(fd, 1, (Time * 2)(Time(), soon(time.CLOCK_MONOTONIC)), None)
@@ -117,6 +123,7 @@ waits = {
     "poll": lambda: select.poll().poll(20),
     "epoll": lambda: select.epoll().poll(0.02),
     "condition": condition,
+    "c11_condition": c11_condition,
     "timer": timer,
     "futex": futex,
 }
@@ -141,6 +148,27 @@ def test_waits_follow_the_skewed_clocks(tmp_path: Path, gained_s: int, rate_ppm:
             subprocess.check_output([sys.executable, "-Sc", WAITS], env=clock.environment(), timeout=120)
         )
     assert seen == pytest.approx(began + gained_s, abs=120)
+
+
+@pytest.mark.needs("cc")
+def test_a_sleep_does_not_end_early_if_its_clock_slows_down(tmp_path: Path) -> None:
+    code = (
+        "from time import *; began = monotonic(); print(flush=True); sleep(0.4); print(monotonic() - began)"
+    )
+    with (
+        closing(ShimClock(tmp_path)) as clock,
+        subprocess.Popen(
+            [sys.executable, "-Sc", code], env=clock.environment(), stdout=subprocess.PIPE
+        ) as sleeper,
+    ):
+        sleeper.stdout.readline()
+        asyncio.run(clock.set(0, -500_000))
+        assert float(sleeper.stdout.readline()) >= 0.4
+
+
+@pytest.mark.needs("cc")
+def test_the_library_brings_dlsym_to_an_older_c_library() -> None:
+    assert b"libdl.so.2" in clock_shim.compiled()
 
 
 @pytest.mark.needs("cc")
