@@ -29,7 +29,7 @@ from harness.live.processes.exits import exit_descriptor, has_succeeded
 from harness.live.processes.family import NodeProcesses, are_held, living, send
 from harness.live.processes.orphans import Orphans, adopting
 from harness.live.processes.running_files import launched_files, running_files
-from harness.live.processes.serving import any_serves
+from harness.live.processes.serving import first_server
 from harness.live.reaper import RLIMIT_LOCKS, Reaper, end_strays, marked_limit
 from harness.live.third_party.points import Points, is_interceptor
 from harness.live.third_party.sockets import unread_connections
@@ -120,8 +120,8 @@ class Binary(VersionedProgram):
 class ProcessRunner(LocalRunner):
     """Runs a node as a process in its own session. Faults act on all processes of the node (family.py).
 
-    The node ends when its first process exits, and its other processes are then killed. In two cases it goes on
-    until the last of them has exited: during a graceful stop, and if the first process has only launched a daemon.
+    The node ends when its first process exits, or if that has only launched a daemon, when the daemon exits. Its
+    other processes are then killed. A graceful stop waits for all of them.
 
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
@@ -186,6 +186,9 @@ class ProcessRunner(LocalRunner):
 
     def started(self) -> None:
         self._is_starting = False
+        if self.is_daemon and self.up and (server := self._survivor()) is not None:
+            self._stop_awaiting()  # a process beside the server must not hide its crash
+            self._await_exit(server)
         if self._start is not None:
             self._note_files_of(self.local_pids())
 
@@ -365,17 +368,19 @@ class ProcessRunner(LocalRunner):
         self._pidfd = exit_descriptor(pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
 
+    def _stop_awaiting(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._pidfd)
+        os.close(self._pidfd)
+
     def _exited(self) -> None:
         """Handle the exit of the first process, or of one that has outlived it."""
         assert self._process is not None
-        asyncio.get_running_loop().remove_reader(self._pidfd)
-        os.close(self._pidfd)
+        self._stop_awaiting()
         was_killed = self._is_killed
         if not was_killed:
-            others = [pid for pid in self.local_pids() if pid != self.pid]
-            self.is_daemon = self.is_daemon or self._has_launched(others)
-            if others and (self.is_daemon or self._is_stopping):
-                self._await_exit(others[0])
+            if (survivor := self._survivor()) is not None:
+                self.is_daemon = self.is_daemon or not self._is_stopping
+                self._await_exit(survivor)
                 return
             self._kill_all()  # before ``wait`` reaps the leader, which frees its pid for reuse
         status = self._process.wait()
@@ -384,12 +389,18 @@ class ProcessRunner(LocalRunner):
             self._orphans.add(end_strays(self._mark, self._network, partial(self._family.find, self.pid)))
         self._report_exit(-signal.SIGKILL if was_killed and self.is_daemon else status)
 
-    def _has_launched(self, others: Sequence[int]) -> bool:
-        """Return whether the first process has succeeded, and has left a server among the ``others``."""
+    def _survivor(self) -> int | None:
+        """Return the process with which the node goes on after its first one has exited, if it does go on."""
+        others = [pid for pid in self.local_pids() if pid != self.pid]
+        if self._is_stopping:
+            return next(iter(others), None)
+        if not others or not has_succeeded(self.pid):
+            return None
         others = [pid for pid in others if not is_interceptor(pid)]
-        if not others or self._is_stopping or not has_succeeded(self.pid):
-            return False
-        return self._is_starting or any_serves(others, self.program.ports, self._request_pipe)
+        has_no_clients = not (self.program.ports or self._piped)
+        if self._is_starting or (self.is_daemon and has_no_clients):
+            return next(iter(others), None)
+        return first_server(others, self.program.ports, self._request_pipe)
 
     def _release(self) -> None:
         """Close what belonged to the previous process."""

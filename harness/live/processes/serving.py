@@ -12,15 +12,23 @@ LOCAL, STATE, INODE = 1, 3, 9
 """columns of /proc/net/tcp"""
 
 
-def any_serves(pids: Iterable[int], ports: Collection[int], request_pipe: int | None) -> bool:
-    """Return whether one of these processes listens on one of ``ports``, or has the pipe with this inode open."""
+def first_server(pids: Iterable[int], ports: Collection[int], request_pipe: int | None) -> int | None:
+    """Return the first of these processes that listens on one of ``ports``, or has the pipe with this inode open.
+
+    If none is seen to, return one whose open files are hidden, as those of another user's process may be.
+    """
+    hidden = None
     for pid in pids:
         wanted = _listening_sockets(pid, ports)
         if request_pipe is not None:
             wanted.add(f"pipe:[{request_pipe}]")
-        if not wanted.isdisjoint(_open_files(pid)):
-            return True
-    return False
+        try:
+            if not wanted.isdisjoint(_open_files(pid)):
+                return pid
+        except PermissionError:
+            if wanted and hidden is None:
+                hidden = pid
+    return hidden
 
 
 def _listening_sockets(pid: int, ports: Collection[int]) -> set[str]:
@@ -37,9 +45,10 @@ def _listening_sockets(pid: int, ports: Collection[int]) -> set[str]:
 
 
 def _open_files(pid: int) -> set[str]:
+    """Raises PermissionError."""
     found = set()
-    with suppress(OSError), os.scandir(f"/proc/{pid}/fd") as descriptors:
+    with suppress(FileNotFoundError, ProcessLookupError), os.scandir(f"/proc/{pid}/fd") as descriptors:
         for descriptor in descriptors:
-            with suppress(OSError):  # it has just been closed
+            with suppress(FileNotFoundError):  # it has just been closed
                 found.add(str(Path(descriptor.path).readlink()))
     return found

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import sys
 
 import pytest
 
+from harness.live.processes import serving
 from harness.live.processes.family import living
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -91,7 +93,8 @@ def test_pauses_limits_restarts_and_kills_reach_the_server(tmp_path, start):
     live(main, tmp_path / "run", bin=starter(tmp_path, STARTS[start]), workload="g-set", nodes=1)
 
 
-def test_the_crash_of_a_daemon_ends_the_node(tmp_path):
+@pytest.mark.parametrize("beside", ["", "sleep 600 &\n"])
+def test_the_crash_of_a_daemon_ends_the_node(tmp_path, beside):
     async def main(cluster):
         reply = await Client(cluster).patient("n0", type="read")
         await until(lambda: cluster.member("n0").runner.is_daemon)
@@ -100,7 +103,19 @@ def test_the_crash_of_a_daemon_ends_the_node(tmp_path):
         assert "panic" in [event.kind for event in cluster.world]
         assert "status" not in cluster.exit_reason("n0")
 
-    live(main, tmp_path / "run", bin=starter(tmp_path, STARTS["daemon"]), workload="g-set", nodes=1)
+    live(main, tmp_path / "run", bin=starter(tmp_path, beside + STARTS["daemon"]), workload="g-set", nodes=1)
+
+
+def test_a_process_whose_files_are_hidden_may_be_the_server(monkeypatch):
+    def hidden(_pid):
+        raise PermissionError
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        ports = [listener.getsockname()[1]]
+        assert serving.first_server([os.getppid(), os.getpid()], ports, None) == os.getpid()
+        monkeypatch.setattr(serving, "_open_files", hidden)
+        assert serving.first_server([os.getpid()], ports, None) == os.getpid()
+    assert serving.first_server([os.getpid()], ports, None) is None
 
 
 def test_a_helper_does_not_keep_a_node_alive_whose_server_has_exited(tmp_path):
