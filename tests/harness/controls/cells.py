@@ -18,6 +18,7 @@ from tests.harness.controls.mechanisms import (
     CLOCK,
     DAMAGE,
     DISK_ERROR,
+    KILL,
     LENGTH_S,
     MECHANISMS,
     PARTITION,
@@ -37,7 +38,6 @@ FLAGS = (
     "--seed=1",
     "--rate=20",
     "--concurrency=2n",
-    "--quiet=1",
     "--option=init_timeout_s=120",
     "--option=checker={allowance_s: 0.2}",
 )
@@ -118,12 +118,15 @@ class FaultCell:
         config = self.server.unsynced if self.mechanism is POWER_LOSS else {}
         # Later writes would hide a loss.
         time_limit_s = START_S + 1 if self.mechanism in (POWER_LOSS, DAMAGE) else self._stop_s + 1
+        # These signs need an answer after the restart.
+        quiet_s = 4 if self.mechanism in (KILL, POWER_LOSS) else 1
         return [
             f"--system={SYSTEMS / self.server.name}.py",
             f"--env={self.environment}",
             f"--nodes={self.server.nodes}",
             f"--workload={self.server.workload}",
             f"--time-limit={time_limit_s}",
+            f"--quiet={quiet_s}",
             f"--option=config={json.dumps(config)}",
             *FLAGS,
         ]
@@ -198,5 +201,9 @@ def _claim(run: Path) -> Claim:
 def _observation(run: Path) -> Observation:
     node = run / "nodes" / observer.NODE
     lines = (node / observer.FILE).read_text().splitlines()
-    answers = sorted(map(json.loads, lines), key=lambda answer: answer["time"])
-    return Observation(answers, (node / "stderr.log").read_text(errors="replace"))
+    attempts = sorted(map(json.loads, lines), key=lambda attempt: attempt["time"])
+    answers = [attempt for attempt in attempts if "error" not in attempt]
+    if not answers:
+        raise UnobservedError(f"the server never answered: {attempts[-1]['error']}")
+    log = (node / "stderr.log").read_text(errors="replace")
+    return Observation(answers, log, attempts[-1]["time"] - answers[-1]["time"])

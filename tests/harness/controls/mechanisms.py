@@ -20,13 +20,15 @@ OFFSET_S = 300
 WRITE_ERROR = r"(?i)read-only file system|error number 30\b|error 30\b"
 
 Answer = Mapping[str, Any]
-"""a line of the observer's file"""
+"""a line of the observer's file that has no error"""
 
 
 class Observation(NamedTuple):
     answers: Sequence[Answer]
     """in the order of their times"""
     log: str
+    last_silence_s: float = 0
+    """how long the observer went on asking after the last answer"""
 
     def values(self, name: str) -> list[Any]:
         return [answer[name] for answer in self.answers if name in answer]
@@ -40,8 +42,17 @@ class Sign(NamedTuple):
     text: str
 
 
+NOT_LOGGED = Sign(False, "its log reports nothing of the kind")
+
+
 class UnobservedError(Exception):
     """The observation is too poor to say whether the server felt the fault."""
+
+
+def _require_return(observation: Observation) -> None:
+    """Only a server that answered until the end can show that a fault has missed it."""
+    if observation.last_silence_s >= SILENCE_S:
+        raise UnobservedError("the run ended before the server answered again")
 
 
 def silence(_: Server, observation: Observation) -> Sign:
@@ -53,6 +64,7 @@ def silence(_: Server, observation: Observation) -> Sign:
         raise UnobservedError("the server did not answer on both a lasting connection and new ones")
     begin, end = observation.longest_silence()
     if end - begin < SILENCE_S:
+        _require_return(observation)
         return Sign(False, f"went on answering; its longest silence was {end - begin:.1f} s")
     if any(times[0] > begin for times in connections.values()):
         raise UnobservedError("a connection got its first answer after the silence")
@@ -75,7 +87,10 @@ def lost_data(observation: Observation) -> Sign:
     counts = observation.values("stored")
     if not any(counts):
         raise UnobservedError("the server never had data")
-    return Sign(counts[-1] < max(counts), f"had {max(counts)} writes, and {counts[-1]} at the end")
+    has_lost = counts[-1] < max(counts)
+    if not has_lost:
+        _require_return(observation)
+    return Sign(has_lost, f"had {max(counts)} writes, and {counts[-1]} at the end")
 
 
 def restored_less(pattern: str, observation: Observation) -> Sign:
@@ -91,7 +106,7 @@ def restored_less(pattern: str, observation: Observation) -> Sign:
 def logged(pattern: str, observation: Observation) -> Sign:
     found = re.search(pattern, observation.log)
     if found is None:
-        return Sign(False, "its log reports nothing of the kind")
+        return NOT_LOGGED
     before = observation.log[: found.start()].rpartition("\n")[2]
     after = observation.log[found.start() :].partition("\n")[0]
     return Sign(True, f"logged: {before[-50:]}{after[:90]}")
@@ -107,9 +122,12 @@ def write_error(_: Server, observation: Observation) -> Sign:
 
 
 def damage(server: Server, observation: Observation) -> Sign:
+    """A server may take a damaged record for the end of its log. If it has no replicas, that data stays lost."""
     if server.restored:
         return restored_less(server.restored, observation)
-    return logged(server.damage, observation) if server.damage else lost_data(observation)
+    if server.damage and (sign := logged(server.damage, observation)).is_shown:
+        return sign
+    return lost_data(observation) if server.nodes == 1 else NOT_LOGGED
 
 
 def shifted_clock(_: Server, observation: Observation) -> Sign:

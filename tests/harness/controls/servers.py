@@ -22,7 +22,7 @@ class Server:
     recovery: str = ""
     """its log's words for a crash recovery, if no setting makes it write without syncs"""
     damage: str = ""
-    """its log's words for a damaged file; without them or ``restored``, it must end with less data"""
+    """its log's words for a damaged file"""
     restored: str = ""
     """its log's words for the amount of data that it found, if it drops damaged records silently"""
     file: str = ""

@@ -79,6 +79,7 @@ def test_a_claim_must_match_the_sign(took_effect, is_shown, is_reachable, expect
         (POWER_LOSS, "mongodb", logged("Detected unclean shutdown"), logged("clean shutdown")),
         (DISK_ERROR, "redis", logged("write: Read-only file system"), logged("a read-only replica")),
         (DAMAGE, "etcd", logged("wal: crc mismatch"), logged("wal: opened")),
+        (DAMAGE, "mariadb", reported("stored", 9, 4), reported("stored", 9, 9)),
         (DAMAGE, "beanstalkd", reported("stored", 9, 4), reported("stored", 9, 9)),
         (DAMAGE, "nats", restarted(40, "Restored 20 messages"), restarted(40, "Restored 39 messages")),
         (CLOCK, "redis", reported("clock", 50, 51 + OFFSET_S, 52), reported("clock", 50, 55, 52)),
@@ -96,6 +97,8 @@ def test_a_rule_tells_a_felt_fault_from_a_missed_one(mechanism, server, felt, mi
         (PAUSE, answered((9, 10), AROUND_FAULT)),
         (PARTITION, reported("sees_peers", False, False)),
         (POWER_LOSS, reported("stored", 0, 0)),
+        (PAUSE, answered(range(4), range(4))._replace(last_silence_s=6)),
+        (POWER_LOSS, reported("stored", 1, 9)._replace(last_silence_s=6)),
         (CLOCK, reported("stored", 1)),
     ],
 )

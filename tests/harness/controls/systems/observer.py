@@ -27,7 +27,7 @@ TIMEOUT_S = 20
 """longer than any fault, so that a slow node does not cost the observer its connection"""
 
 Status = dict[str, Any]
-"""some of: ``clock`` in seconds, ``sees_peers``, and ``stored``, a number that only writes increase"""
+"""some of: ``clock`` in seconds, ``sees_peers``, and ``stored``, a number that only writes increase; or ``error``"""
 
 
 class Probe(Protocol):
@@ -131,18 +131,18 @@ class _Poller:
         """Poll until Splitbrain exits or removes the cluster's network, whose addresses then lead elsewhere."""
         while _source_address(self._endpoint) == self._source:
             status = self._ask()
-            if status is not None:
-                answer = {"time": time.monotonic(), "port": port, "is_lasting": self._is_lasting, **status}
-                with path.open("a") as file:
-                    file.write(json.dumps(answer) + "\n")
-            time.sleep(RETRY_S if status is None else INTERVAL_S)
+            attempt = {"time": time.monotonic(), "port": port, "is_lasting": self._is_lasting, **status}
+            with path.open("a") as file:
+                file.write(json.dumps(attempt) + "\n")
+            time.sleep(RETRY_S if "error" in status else INTERVAL_S)
 
-    def _ask(self) -> Status | None:
-        status = None
-        with suppress(Exception):  # each driver has its own errors; a probe that never works fails its cell
+    def _ask(self) -> Status:
+        try:
             self._probe = self._probe or self._connect(*self._endpoint)
             status = self._probe.status()
-        if self._probe is not None and (status is None or not self._is_lasting):
+        except Exception as e:  # noqa: BLE001  each driver has its own errors
+            status = {"error": repr(e)}
+        if self._probe is not None and ("error" in status or not self._is_lasting):
             with suppress(Exception):
                 self._probe.close()
             self._probe = None
