@@ -35,7 +35,6 @@ SYSTEMS = Path(observer.__file__).parent
 START_S = 4
 """By then the server has data, and has answered the observer."""
 FLAGS = (
-    "--seed=1",
     "--rate=20",
     "--concurrency=2n",
     "--option=init_timeout_s=120",
@@ -75,10 +74,10 @@ class FaultCell:
             return "Go"
         return ""
 
-    def run(self, splitbrain: Path, directory: Path) -> Outcome:
+    def run(self, splitbrain: Path, directory: Path, seed: int) -> Outcome:
         schedule = directory / "schedule.yaml"
         schedule.write_text(json.dumps({"format": 1, "faults": [self._fault(splitbrain)]}))
-        command = [str(splitbrain), "test", *self._flags(), f"--schedule={schedule}"]
+        command = [str(splitbrain), "test", *self._flags(), f"--schedule={schedule}", f"--seed={seed}"]
         code, last_line = _execute(command, directory, cwd=directory)
         run = directory / "store" / "latest"
         if code == REJECTED and not run.exists():
@@ -143,7 +142,8 @@ class PairCell:
     def name(self) -> str:
         return f"{self.server.name}/{self.environment}/pair"
 
-    def run(self, splitbrain: Path, directory: Path) -> Outcome:
+    def run(self, splitbrain: Path, directory: Path, _seed: int) -> Outcome:
+        """The campaign chooses its own seeds."""
         command = [str(splitbrain), "run", f"examples/controls/{self.server.name}.yaml"]
         code, last_line = _execute(command, directory, cwd=ROOT)
         result = {0: Result.CAUGHT, 1: Result.DISAGREES}.get(code, Result.UNPROVEN)

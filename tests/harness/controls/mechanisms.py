@@ -114,7 +114,15 @@ def logged(pattern: str, observation: Observation) -> Sign:
 
 def power_loss(server: Server, observation: Observation) -> Sign:
     """Lost data is the better sign, because a mere kill also causes a crash recovery."""
-    return logged(server.recovery, observation) if server.recovery else lost_data(observation)
+    if server.recovery:
+        return logged(server.recovery, observation)
+    sign = lost_data(observation)
+    begin, end = observation.longest_silence()
+    if not sign.is_shown and end - begin >= SILENCE_S:
+        raise UnobservedError(
+            "the server restarted with all its data, which a power loss may spare by chance"
+        )
+    return sign
 
 
 def write_error(_: Server, observation: Observation) -> Sign:

@@ -26,14 +26,15 @@ from tests.harness.controls.compare import Result
 from tests.harness.controls.mechanisms import MECHANISMS
 
 SPLITBRAIN = Path(sys.executable).with_name("splitbrain")
+TRIES = 3
 
 
-def _attempt(cell: Cell, options: argparse.Namespace) -> Outcome:
+def _attempt(cell: Cell, seed: int, options: argparse.Namespace) -> Outcome:
     """Run a cell in a temporary directory, because a server's user may be unable to reach any other."""
     with tempfile.TemporaryDirectory(prefix="controls-") as temporary:
         directory = Path(temporary)
         directory.chmod(0o755)
-        outcome = cell.run(options.splitbrain, directory)
+        outcome = cell.run(options.splitbrain, directory, seed)
         if options.keep:
             kept = options.keep / cell.name.replace("/", "_")
             shutil.rmtree(kept, ignore_errors=True)
@@ -42,11 +43,12 @@ def _attempt(cell: Cell, options: argparse.Namespace) -> Outcome:
 
 
 def _run(cell: Cell, options: argparse.Namespace) -> Outcome:
-    """A fault that proved nothing gets a second try, as the machine may have been busy. A disagreement gets none."""
-    outcome = _attempt(cell, options)
-    if outcome.result is Result.UNPROVEN and isinstance(cell, FaultCell):
-        second = _attempt(cell, options)
-        outcome = Outcome(second.result, f"{second.detail} (first try: {outcome.detail})")
+    """A fault that proved nothing is tried with further seeds. A disagreement is final."""
+    for seed in range(1, TRIES + 1):
+        outcome = _attempt(cell, seed, options)
+        if outcome.result is not Result.UNPROVEN or isinstance(cell, PairCell) or seed == TRIES:
+            break
+        print(f"{cell.name:<31} {'again':<12}  {outcome.detail}", flush=True)  # noqa: T201
     print(f"{cell.name:<31} {outcome.result.value:<12}  {outcome.detail}", flush=True)  # noqa: T201
     return outcome
 

@@ -99,6 +99,7 @@ def test_a_rule_tells_a_felt_fault_from_a_missed_one(mechanism, server, felt, mi
         (POWER_LOSS, reported("stored", 0, 0)),
         (PAUSE, answered(range(4), range(4))._replace(last_silence_s=6)),
         (POWER_LOSS, reported("stored", 1, 9)._replace(last_silence_s=6)),
+        (POWER_LOSS, restarted(40, "")),
         (CLOCK, reported("stored", 1)),
     ],
 )
