@@ -379,6 +379,8 @@ class LiveCluster(LiveRuntime):
             self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=self._own_clients)
 
     def _replied(self, node: str, client: str, body: dict[str, Any]) -> None:
+        if client not in self._own_clients and body.get("type") != "error":
+            self._members[node].machine.has_served = True
         if client not in self._own_clients and self._message_replies.drops((node, CLIENTS), client, body):
             return
         if self.recorded is not None:

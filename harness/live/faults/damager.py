@@ -87,11 +87,11 @@ class Damager:
             if self.damaged.was_read is False:
                 self._is_read[self.damaged.path] = False
 
-    def mend(self, remote: Remote, folder: str, has_exited: bool = False) -> None:
+    def mend(self, remote: Remote, folder: str, has_refused: bool = False) -> None:
         """Undo the damage to a node that is down. This reads the file, so the watch ends first."""
         self.observe(remote)
         self.close()
-        disk.mend(remote, folder, has_exited=has_exited)
+        disk.mend(remote, folder, has_refused=has_refused)
 
     def close(self) -> None:
         if self._watch is not None:

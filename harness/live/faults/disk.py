@@ -2,7 +2,7 @@
 
 Corruption alters one file (damager.py chooses it) and saves copies of the original and the corrupted version. The
 original is restored only if the node has not modified the corrupted file since. A node may try to repair the file,
-and exit all the same. So a fault that chooses its file also saves the whole directory, which such a node gets back.
+and exit before it serves. So a fault that chooses its file also saves the whole directory for such a node.
 
 A wipe moves all files, or only the snapshots, aside. They are restored if the node refuses to start without them.
 """
@@ -122,7 +122,7 @@ def _numbers(remote: Remote, folder: str, script: str, count: int) -> list[int]:
 def _loss(place: str, aside: str) -> str:
     count = "$(find . -type f ! -name '*.synced' -exec cat {} + | wc -c)"
     return (
-        f"set -e; rm -rf {aside}; mkdir -p {aside}/lost; cd {place}; had={count}; "
+        f"set -e; rm -rf {aside}; mkdir -p {aside}/lost; cd {place} || exit 1; had={count}; "
         f"find . -mindepth 1 -maxdepth 1 -exec mv {{}} {aside}/lost/ ';'; "
         f"has={count}; echo $((had - has))"
     )
@@ -144,7 +144,7 @@ def _change(place: str, aside: str, damage: Damage, name: str) -> str:
         f"rm -rf {aside}/all; cp -a . {aside}/all 2>/dev/null || rm -rf {aside}/all" if chooses_file else ":"
     )
     return (
-        f"set -e; mkdir -p {aside}; cd {place}; f={shlex.quote(f'./{name}')}; "
+        f"set -e; mkdir -p {aside}; cd {place} || exit 1; f={shlex.quote(f'./{name}')}; "
         '[ -s "$f" ] || { echo 0 0; exit 0; }; '
         f'n=$(wc -c < "$f"); ppm={damage.position_ppm}; {locate}; {save_all}; '
         f'cp -f "$f" {aside}/before; {_while_writable(change)}; '
@@ -161,15 +161,19 @@ def _while_writable(script: str) -> str:
     return f'mode=$(stat -c %a "$f"); chmod u+w "$f"; {script}; chmod "$mode" "$f"'
 
 
-def mend(remote: Remote, folder: str, *, has_exited: bool = False) -> None:
-    """Undo ``corrupt`` or ``wipe`` for a node that is down. ``has_exited``: by itself. Raises RemoteError."""
+def mend(remote: Remote, folder: str, *, has_refused: bool = False) -> None:
+    """Undo ``corrupt`` or ``wipe`` for a node that is down. Raises RemoteError.
+
+    ``has_refused`` says that the node has exited by itself, without serving a client on the damaged data.
+    """
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
     restore = _while_writable(f'cp {aside}/before "$f"')
     is_modified = f'! cmp -s {place}/"$(cat {aside}/name)" {aside}/after'
     prefer_all = f"if [ -d {aside}/all ] && {is_modified}; then mv {aside}/all {aside}/lost; fi; "
     checked(
         remote,
-        f"{prefer_all if has_exited else ''}if [ -d {aside}/lost ]; then cd {place}; "
+        f"{prefer_all if has_refused else ''}if [ -d {aside}/lost ]; then "
+        f"mkdir -p {place} && cd {place} || exit 1; "  # the node may have moved its directory away
         f"[ -f {aside}/cleared ] || find . -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +; touch {aside}/cleared; "
         f"find {aside}/lost -mindepth 1 -maxdepth 1 -exec mv {{}} . ';'; "
         f"find . '(' -type f -o -type d ')' -exec sync {{}} + 2>/dev/null; rm -rf {aside}; fi; "

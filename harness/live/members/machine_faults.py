@@ -61,6 +61,8 @@ class Machine:
         """Whether the previous incarnation ended by a disk fault that had already been healed. This happens if the
         node was paused during the fault, and met the error only when it went on. A memory limit can do the same."""
         self._has_copy = False
+        self.has_served = False
+        """whether a request to the node has succeeded since its data were last damaged"""
         self._damaged = 0
         self._lost = False
         """whether the fault that damaged the node's data took the whole disk"""
@@ -173,6 +175,7 @@ class Machine:
             await member.runner.set_serving(is_serving=False)
             self._damaged = await member.runner.damage(damage)
             self._lost = damage.how == LOST
+            self.has_served = False
             return self._damaged
 
     async def mend(self) -> None:
@@ -185,7 +188,8 @@ class Machine:
         async with self._member.changing:
             await runner.set_serving(is_serving=self._member.initialised)
             begun = self._lost and (runner.exit_status or 0) < 0
-            await (runner.keep() if runner.up or begun else runner.mend(has_exited=bool(self._member.end)))
+            has_refused = bool(self._member.end) and not self.has_served
+            await (runner.keep() if runner.up or begun else runner.mend(has_refused=has_refused))
             self._damaged = 0
 
     # --- processor and memory -------------------------------------------------------------------------------

@@ -161,9 +161,9 @@ class Runner(ABC):
         """Corrupt or wipe the stopped node's data. Return the number of bytes changed."""
         return await self.on_data(self.damager.damage, damage) or 0
 
-    async def mend(self, *, has_exited: bool = False) -> None:
-        """Undo the damage to a node that is down. Changes since then stay, unless it ``has_exited`` by itself."""
-        await self.on_data(self.damager.mend, has_exited)
+    async def mend(self, *, has_refused: bool = False) -> None:
+        """Undo the damage to a node that is down. Changes since then stay, unless it ``has_refused`` to serve."""
+        await self.on_data(self.damager.mend, has_refused)
 
     async def keep(self) -> None:
         """Make the damage permanent by deleting the backup."""

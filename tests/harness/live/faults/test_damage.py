@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import mmap
 import os
+import signal
 import sys
 from collections.abc import Iterator
 from contextlib import closing
@@ -27,6 +28,7 @@ from nemeses.fault import Fault
 from nemeses.port import Damage
 from nemeses.schedule import MalformedScheduleError, Schedule, check_faults
 from nemeses.types.disk import FAMILY
+from tests.harness.live.clusters import Client, live, script, until
 from tests.text import mentions
 
 NODE = """
@@ -121,7 +123,7 @@ def test_a_read_only_file_is_damaged_and_restored_with_its_mode(shell, data):
 
 
 @pytest.mark.parametrize(
-    ("has_exited", "repairs", "expected"),
+    ("has_refused", "repairs", "expected"),
     [
         (True, True, {"wal": "written", "db": "old"}),
         (True, False, {"wal": "written", "db": "new"}),
@@ -129,7 +131,7 @@ def test_a_read_only_file_is_damaged_and_restored_with_its_mode(shell, data):
     ],
 )
 def test_a_node_that_exits_after_its_own_repair_gets_all_its_data_back(
-    shell, data, has_exited, repairs, expected
+    shell, data, has_refused, repairs, expected
 ):
     (data / "wal").write_text("written")
     (data / "db").write_text("old")
@@ -137,9 +139,42 @@ def test_a_node_that_exits_after_its_own_repair_gets_all_its_data_back(
     (data / "db").write_text("new")
     if repairs:
         (data / "wal").write_text("repaired")
-    disk.mend(shell, str(data), has_exited=has_exited)
+    disk.mend(shell, str(data), has_refused=has_refused)
     assert {path.name: path.read_text() for path in data.iterdir()} == expected
     assert list(data.parent.iterdir()) == [data]
+
+
+@pytest.mark.parametrize("damage", [Damage("truncated", file="wal"), Damage("lost")])
+def test_a_directory_that_the_node_has_moved_away_is_restored_in_its_own_place(
+    data, tmp_path, monkeypatch, damage
+):
+    (tmp_path / "project").mkdir()
+    (tmp_path / "project" / "source").write_text("kept")
+    monkeypatch.chdir(tmp_path / "project")
+    (data / "wal").write_text("written")
+    with closing(LocalRemote("here")) as shell, closing(Damager(is_local=True)) as damager:
+        assert damager.damage(shell, str(data), damage)
+        data.rename(tmp_path / "quarantine")
+        disk.mend(shell, str(data), has_refused=True)
+    assert (data / "wal").read_text() == "written"
+    assert [path.name for path in Path.cwd().iterdir()] == ["source"]
+
+
+@pytest.mark.parametrize("serves", [False, True])
+def test_writes_that_a_node_has_acknowledged_on_damaged_data_are_kept(tmp_path, serves):
+    async def main(cluster):
+        client, state = Client(cluster), cluster.folders["n0"] / "data" / "state"
+        await client.patient("n0", type="echo", echo="before")
+        await cluster.damage("n0", Damage("truncated", file="state"))
+        await cluster.start("n0")
+        if serves:
+            await client.patient("n0", type="echo", echo="after")
+        os.kill(cluster.member("n0").runner.pid, signal.SIGKILL)
+        await until(lambda: not cluster.up("n0"))
+        await cluster.mend("n0")
+        assert ("after" in state.read_text(), "before" in state.read_text()) == (serves, not serves)
+
+    live(main, tmp_path / "run", bin=script(tmp_path, NODE, sys.executable), workload="echo", nodes=1)
 
 
 def test_damage_varies_between_the_files_that_a_node_writes_and_reads_again(shell, data):
