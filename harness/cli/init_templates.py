@@ -86,6 +86,7 @@ from pathlib import Path
 from splitbrain.adapters import HttpClient
 
 port = 8080
+programs = [sys.executable]  # clock faults apply to these
 
 
 def command(place):
