@@ -6,6 +6,7 @@ Both versions have cases: a guard that was removed is tested only by a run in wh
 from __future__ import annotations
 
 import ast
+import builtins
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
@@ -81,8 +82,8 @@ def of_change(change: Change, changed: Sequence[Edit]) -> list[Case]:
     found = [case for one in (*new, *old) for case in _of_statement(one)]
     found += _boundaries(new, old)
     found += (*_numbers(new, old), *_numbers(old, new), *others)
-    found += _attributes(new, old, bound_in(new_modules) - names_in(old_modules))
-    found += _attributes(old, new, bound_in(old_modules) - names_in(new_modules))
+    found += _uses(new, old, bound_in(new_modules) - names_in(old_modules))
+    found += _uses(old, new, bound_in(old_modules) - names_in(new_modules))
     return list(dict.fromkeys(found))
 
 
@@ -170,16 +171,33 @@ def _numbers_in(statement: _Statement) -> list[ast.Constant]:
     return [constant for constant in constants if isinstance(constant.value, int | float)]
 
 
-def _attributes(own: Sequence[_Statement], other: Sequence[_Statement], defined: set[str]) -> Iterator[Case]:
+def _uses(own: Sequence[_Statement], other: Sequence[_Statement], defined: set[str]) -> Iterator[Case]:
     """Edits that use other state than before, and made no difference, lacked a run in which that state matters.
 
     The names that only this version has ``defined``, such as a new helper's, stand for code that has cases itself.
     """
-    known = defined | {part.attr for one in other for part in one.parts if isinstance(part, ast.Attribute)}
+    known = defined | {name for one in other for name, _ in _state_in(one)}
     for statement in own:
-        for part in statement.parts:
-            if isinstance(part, ast.Attribute) and part.attr not in known:
+        for name, part in _state_in(statement):
+            if name not in known:
                 yield statement.case(part, None, f"the use of {quoted(part)} made no difference")
+
+
+def _state_in(statement: _Statement) -> Iterator[tuple[str, ast.expr]]:
+    """Yield the fields, methods, global values and bounded slices that a statement uses, each with its name."""
+    parts = statement.parts
+    called = [part.func for part in parts if isinstance(part, ast.Call)]
+    local = bound_in([statement.function])
+    for part in parts:
+        match part:
+            case ast.Attribute(attr=name):
+                yield name, part
+            case ast.Name(id=name) if (
+                name not in local and part not in called and not hasattr(builtins, name)
+            ):
+                yield name, part
+            case ast.Subscript(slice=ast.Slice() as bounds) if bounds.lower or bounds.upper:
+                yield ast.unparse(bounds), part
 
 
 def _outside_functions(edit: Edit, before: ast.Module, after: ast.Module) -> Iterator[Case]:
