@@ -126,7 +126,7 @@ def _default_env(protocol: str) -> str:
 
 
 def _check_protocol(sut: SystemUnderTest, bug: str | None, config: dict[str, Any]) -> None:
-    reject_other_copy(sut.protocol)
+    reject_other_copy(sut)
     if bug is not None and bug not in sut.bugs:
         raise UsageError(f"cluster up: --bug: unknown bug {bug!r}{nearest(bug, sut.bugs)}")
     with as_usage_error(ValueError, "cluster up: --config: "):

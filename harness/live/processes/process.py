@@ -9,7 +9,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
@@ -39,7 +38,7 @@ from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
 from nemeses.port import DiskTrouble, NodeState
 
-if sys.platform != "win32":
+with suppress(ImportError):  # Windows lacks it, and imports this module only to reject real clusters
     import resource
 
 if TYPE_CHECKING:

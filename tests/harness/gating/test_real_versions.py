@@ -278,7 +278,7 @@ def test_mistakes_get_one_line(project, call):
 def test_only_runs_with_marks_show_that_a_line_never_ran(project):
     project.edit(projects.REFACTORED)
     [subject] = subjects(sys.executable, "protocol.py")
-    tried = Mock(workloads={}, shapes={}, skipped={}, dropped={}, unreached=[])
+    tried = Mock(workloads={}, shapes={}, skipped={}, dropped={}, unreached=[], limitations=[])
     for spec, findings in ((subject.spec, 0), (subject.marked(subject.spec), 1)):
         answer = tested.answer(subject, tried, [Run(spec)], project.root, required=True)
         assert len(answer.findings) == findings
