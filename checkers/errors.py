@@ -8,6 +8,11 @@ from typing import Any
 
 from checkers.runs.stats import error_code
 
+# How the errors of our own clients begin. Histories store them as text, so these must not change.
+REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
+OPEN_FAILED, CONNECT_FAILED = "cannot open", "cannot connect"
+CANNOT_OPEN = f"{OPEN_FAILED} a client: "
+
 
 class ErrorKind(Flag):
     """What an error says. It may say several of these things, or none."""
@@ -22,6 +27,12 @@ class ErrorKind(Flag):
     """the node may be unreachable, starting or overloaded"""
     DAMAGE = auto()
     """the node has damaged data or a defect"""
+    UNOPENED = auto()
+    """the request was not sent, because a client's ``open`` failed"""
+    PASSED_ON = auto()
+    """the first node rejected the request, and the client then timed out at another"""
+    REJECTED_LATE = auto()
+    """the request timed out at its first node, and another then rejected it"""
 
 
 _WORDS = {
@@ -40,10 +51,13 @@ _WORDS = {
         r"\b(bad|invalid|truncated) (block|page|magic|header|footer|record|file|log|wal)\b"
     ),
 }
-_PATTERNS = {kind: re.compile(words, re.IGNORECASE) for kind, words in _WORDS.items()}
+_PATTERNS = {kind: re.compile(words, re.IGNORECASE) for kind, words in _WORDS.items()} | {
+    ErrorKind.UNOPENED: re.compile(re.escape(CANNOT_OPEN)),
+}
+_BEGINNINGS = {ErrorKind.PASSED_ON: REJECTED_FIRST, ErrorKind.REJECTED_LATE: REJECTED_LAST}
 _NAME = re.compile(r"(field|argument|attribute|option|parameter|KeyError:) [`'\"]\w+[`'\"]|\b\w+_[mn]?s\b")
 """the name of a field or setting, which says nothing about the error, as in ``missing field `timeout```"""
-_RAISED = re.compile(r"\w*[A-Z][a-z]\w+:|cannot (open|connect)")
+_RAISED = re.compile(rf"\w*[A-Z][a-z]\w+:|{OPEN_FAILED}|{CONNECT_FAILED}")
 """how the text after an error code begins if the client raised it, as in ``ReadTimeout: ...``"""
 _HTTP_STATUS = re.compile(
     r"gateway[ _-]?time|\b(http(error)?|status( code)?)[ :=]+(408|50\d)\b", re.IGNORECASE
@@ -56,6 +70,9 @@ def classify(error: Any) -> ErrorKind:
     found = ErrorKind(0)
     for kind, pattern in _PATTERNS.items():
         if pattern.search(text):
+            found |= kind
+    for kind, beginning in _BEGINNINGS.items():
+        if isinstance(error, str) and error.startswith(beginning):
             found |= kind
     is_from_client = error_code(error) is None or _RAISED.match(text)
     if ErrorKind.TIMEOUT in found and is_from_client and not _HTTP_STATUS.search(text):

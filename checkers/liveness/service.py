@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from checkers.errors import ErrorKind, classify
+from checkers.errors import REJECTED_FIRST, REJECTED_LAST, ErrorKind, classify  # noqa: F401 (once defined here)
 from checkers.history import Op
 from checkers.liveness.sporadic import Tally
 from checkers.lost_disks import EXCUSES
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 CONFLICTS = ANSWERS | {30}
 """error codes that count as service: those of a missing key, a failed precondition or a transaction's conflict"""
-REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
-"""how the error of a timeout begins if the first or the last node that was asked rejected the request"""
 
 
 class Ending(Enum):
@@ -70,12 +68,12 @@ def ending_of(op: Op) -> Ending:
         return Ending.DECLINED if answers(op) else Ending.CONFLICT
     if refused(op.error):
         return Ending.REJECTED
-    match op.error:
-        case str(text) if text.startswith(REJECTED_FIRST):
-            return Ending.PASSED_ON
-        case str(text) if text.startswith(REJECTED_LAST):
-            return Ending.REJECTED_LATE
-    if ErrorKind.CLIENT_TIMEOUT in classify(op.error):
+    kind = classify(op.error)
+    if ErrorKind.PASSED_ON in kind:
+        return Ending.PASSED_ON
+    if ErrorKind.REJECTED_LATE in kind:
+        return Ending.REJECTED_LATE
+    if ErrorKind.CLIENT_TIMEOUT in kind:
         return Ending.TIMED_OUT
     return Ending.UNCODED if op.type == "fail" and error_code(op.error) is None else Ending.BROKEN
 

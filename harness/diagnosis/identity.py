@@ -16,7 +16,7 @@ from checkers.errors import ErrorKind, classify, is_timeout
 from checkers.result import Anomaly, Result
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
-from harness.systems.port import CANNOT_OPEN, STATEMENT
+from harness.systems.port import STATEMENT
 from splitbrain_io.log_lines import CONTEXT, WORD
 
 TEXT_MAX, SHOWN_MAX = 400, 160
@@ -69,7 +69,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         is_total = any(sign.endswith(f":{TOTAL_OUTAGE}") for sign in self.signs)
         kind = classify(self.error)
         may_pass = kind & (ErrorKind.TIMEOUT | ErrorKind.UNAVAILABLE)
-        is_broken = ErrorKind.DAMAGE in kind or (is_embedded and CANNOT_OPEN in self.error)
+        is_broken = ErrorKind.DAMAGE in kind or (is_embedded and ErrorKind.UNOPENED in kind)
         return is_total and is_broken and not may_pass
 
     def matches(self, other: Identity) -> bool:

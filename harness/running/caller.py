@@ -7,8 +7,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
+from checkers.errors import REJECTED_FIRST, REJECTED_LAST
 from checkers.formatting import canonical
-from checkers.liveness.service import REJECTED_FIRST, REJECTED_LAST
 from checkers.requests import ClientName
 from harness.runtime import Believe
 from nodes.description import Translate

@@ -8,13 +8,13 @@ from itertools import groupby, pairwise
 
 from msgspec.structs import replace
 
+from checkers.errors import CANNOT_OPEN, ErrorKind, classify
 from checkers.faults import FINAL, faults, phase_position
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.result import Result
 from checkers.runs.stats import NO_OVERLAP, UNOPENED, Stats, answered
 from harness.planning.spec import SECOND, RunSpec
-from harness.systems.port import CANNOT_OPEN
 
 RELAPSES_MIN = 5
 """Clients keep failing to open if a node alternates this often between that and serving. A restart does so once."""
@@ -78,7 +78,7 @@ def _between_faults(history: Sequence[Op]) -> Iterator[list[Operation]]:
 
 def _open_error(completion: Op | None) -> str:
     match completion:
-        case Op(error=[_, str(text)]) if text.startswith(CANNOT_OPEN):
+        case Op(error=[_, str(text)]) if ErrorKind.UNOPENED in classify(text):
             return text.removeprefix(CANNOT_OPEN) or "no message"
     return ""
 

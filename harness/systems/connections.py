@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
+from checkers.errors import CONNECT_FAILED
 from harness.eager import Handover
 from harness.systems.port import UNSERVED, RefusedError
 
@@ -137,7 +138,7 @@ class Connections:
                         raise
                 return reader, writer
         except (OSError, EOFError, TimeoutError) as e:
-            raise RefusedError(UNSERVED, f"cannot connect to {self._host}:{self._port}: {e}") from e
+            raise RefusedError(UNSERVED, f"{CONNECT_FAILED} to {self._host}:{self._port}: {e}") from e
 
     def close(self) -> None:
         for _, writer in self._idle:

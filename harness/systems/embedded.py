@@ -22,9 +22,9 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from checkers.errors import CANNOT_OPEN
 from harness.systems import maintenance
 from harness.systems.port import (
-    CANNOT_OPEN,
     CRASH,
     FAILURES,
     UNSERVED,

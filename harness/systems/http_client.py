@@ -15,6 +15,7 @@ from http.client import HTTPConnection, HTTPMessage
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
+from checkers.errors import CONNECT_FAILED
 from harness.systems.http import HttpError, code_of
 from harness.systems.port import UNAVAILABLE, UNSERVED, RefusedError
 
@@ -120,7 +121,7 @@ class HttpClient:
                 connection.connect()
             except OSError as e:
                 failure = ConnectionError if has_written else _UnreachableError
-                raise failure(f"cannot connect to {self.host}:{self.port}: {e}") from e
+                raise failure(f"{CONNECT_FAILED} to {self.host}:{self.port}: {e}") from e
             _MAY_HAVE_WRITTEN.set(has_written or method not in READ_METHODS)
             connection.request(method, target, body, fields)
             with connection.getresponse() as answer:

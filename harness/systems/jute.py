@@ -12,6 +12,7 @@ import struct
 from contextlib import suppress
 from enum import IntEnum
 
+from checkers.errors import OPEN_FAILED
 from harness.systems.port import UNSERVED, RefusedError
 
 CONNECT_S = 2.0
@@ -67,7 +68,7 @@ class Session:
                     made.abort()
                     raise
         except (OSError, EOFError, TimeoutError) as e:
-            raise RefusedError(UNSERVED, f"cannot open a session at {host}:{port}: {e}") from e
+            raise RefusedError(UNSERVED, f"{OPEN_FAILED} a session at {host}:{port}: {e}") from e
         if granted <= 0:
             made.abort()
             raise RefusedError(UNSERVED, f"{host}:{port} did not grant a session")

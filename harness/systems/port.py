@@ -12,6 +12,7 @@ from typing import Any, Protocol, Self
 
 import msgspec
 
+from checkers.errors import CANNOT_OPEN  # noqa: F401 (it was defined here)
 from harness.errors import UsageError, one_line
 from nodes.description import Membership
 from nodes.promises import Group, Needs, Promises
@@ -30,8 +31,6 @@ PRECONDITION_FAILED = 22
 TXN_CONFLICT = 30
 NOT_SUPPORTED = 10
 
-CANNOT_OPEN = "cannot open a client: "
-"""begins the error of a request that was not sent, because a client's ``open`` failed"""
 STATEMENT = "; statement: "
 """in an error, precedes the SQL statement that failed"""
 

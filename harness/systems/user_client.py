@@ -21,11 +21,11 @@ from functools import cached_property, partial
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
+from checkers.errors import CANNOT_OPEN
 from harness.eager import Handover
 from harness.systems.optional_names import is_placeholder
 from harness.systems.port import (
     ASKING,
-    CANNOT_OPEN,
     FAILURES,
     NOT_SUPPORTED,
     PRECONDITION_FAILED,

@@ -75,3 +75,20 @@ def test_other_errors_and_the_names_of_fields_are_no_timeouts(error):
 )
 def test_other_kinds(error, kind):
     assert classify(error) == kind
+
+
+@pytest.mark.parametrize(
+    ("error", "kind"),
+    [
+        ([1, "cannot open a client: EOFError"], ErrorKind.UNOPENED),  # data
+        ("1: cannot open a client: ", ErrorKind.UNOPENED),  # data
+        ([1, "cannot open the table"], ErrorKind(0)),
+        ("rejected at first (11: no), then no response in time", ErrorKind.PASSED_ON),  # data
+        ("no response in time, then rejected by n2 (11: no)", ErrorKind.REJECTED_LATE),  # data
+        ([13, "rejected at first"], ErrorKind(0)),
+        ("no response in time", ErrorKind(0)),
+    ],
+    ids=str,
+)
+def test_the_errors_that_our_clients_have_stored_in_histories(error, kind):
+    assert classify(error) & (ErrorKind.UNOPENED | ErrorKind.PASSED_ON | ErrorKind.REJECTED_LATE) == kind

@@ -7,8 +7,8 @@ from contextlib import suppress
 from textwrap import shorten
 from typing import Any, TypeVar
 
+from checkers.errors import CANNOT_OPEN
 from harness.systems.port import (
-    CANNOT_OPEN,
     KEY_DOES_NOT_EXIST,
     NOT_SUPPORTED,
     PRECONDITION_FAILED,

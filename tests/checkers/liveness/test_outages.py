@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from checkers.errors import REJECTED_FIRST
 from checkers.history import Op
 from checkers.liveness.progress import Progress
 from checkers.liveness.quorums import allowance_s
-from checkers.liveness.service import REJECTED_FIRST
 from checkers.result import Result
 from tests.checkers.histories import types
 from tests.checkers.liveness.fault_events import (

@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from checkers.errors import CANNOT_OPEN
 from checkers.result import Anomaly, Result
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.gate import Gate, judge
@@ -21,7 +22,7 @@ from harness.running.resource_use import Use
 from harness.shrinking.same_failure import SameFailure
 from harness.shrinking.search import shrunk_directory
 from harness.storage.store import Store
-from harness.systems.port import CANNOT_OPEN, STATEMENT
+from harness.systems.port import STATEMENT
 from tests.harness.campaigns.entries import entry
 
 LOST = Result("invalid", "set-full", [Anomaly("lost")])

@@ -2,12 +2,13 @@
 
 import pytest
 
+from checkers.errors import CANNOT_OPEN
 from checkers.history import NEMESIS, Op
 from checkers.result import Result
 from harness.diagnosis.run_summary import warned
 from harness.planning.spec import RunSpec
 from harness.running.client_activity import with_client_activity
-from harness.systems.port import CANNOT_OPEN, UNSERVED
+from harness.systems.port import UNSERVED
 
 
 def checked(script, clients=2):
