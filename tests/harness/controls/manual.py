@@ -44,4 +44,4 @@ def _text(cell: Cell, result: Result) -> str:
 def write(table: str, page: Path = PAGE) -> None:
     before, rest = page.read_text().split(BEGIN)
     _, after = rest.split(END)
-    page.write_text(f"{before}{BEGIN}{table}{END}{after}")
+    page.write_text(f"{before}{BEGIN}{table}\n{END}{after}")

@@ -120,4 +120,4 @@ def test_the_results_replace_only_the_table_in_the_manual(tmp_path):
     page = tmp_path / "systems.md"
     page.write_text(f"before\n{manual.BEGIN}old\n{manual.END}after\n")
     manual.write(table, page)
-    assert page.read_text() == f"before\n{manual.BEGIN}{table}{manual.END}after\n"
+    assert page.read_text() == f"before\n{manual.BEGIN}{table}\n{manual.END}after\n"
