@@ -304,7 +304,8 @@ def _why_left_out(space: SearchSpace, variants: Sequence[str]) -> str:
     if space.turns:
         return "the hunt does not choose them for this application"
     one = replace(space.base, workload=space.workloads[0])
-    if any(runnable(one, nemesis=[variant]) for variant in variants):
+    is_offered = any(runnable(one, nemesis=[variant]) for variant in variants)
+    if is_offered or missing_faults.obstacles(one, variants):  # root or a package would not add them
         return "a hunt injects them only if --nemesis names them"
     if all(one.nodes < variant.nodes_min for variant in family.shapes if variant.weight):
         return "the system has too few nodes"

@@ -116,3 +116,9 @@ def test_a_fault_under_which_the_nodes_do_not_start_is_missing(hunt):
     found = weakness(hunt(nemesis=["kill"]), {"clock": "n1 exited"})
     assert found.names == ("clock",)
     assert mentions(" ".join(found.details), "n1 exited")
+
+
+def test_a_fault_that_runs_only_by_name_is_not_blamed_on_root(hunt):
+    [note] = [note for note in never_generated(hunt()) if "vanish" in note.names]
+    assert "--nemesis" in note.subject
+    assert "root" not in note.subject
