@@ -112,7 +112,9 @@ class Reach:
 
     def _not_compared(self, uncompared: Sequence[Compared], answer: Answer) -> Limitation:
         subject = f"the runs{self._of(uncompared)} could not be compared with {self._ref}"
-        advice = "It lacks the protocol, or shares a changed library or file; merge that separately, or"
+        advice = "It lacks the protocol, or shares a changed library or file, so --strict cannot pass;"
+        if any(edit.statements for one in uncompared for edit in one.edits):
+            advice += " gate the edits to the code apart from such a file, or"
         return _by_hand(Kind.NOT_COMPARED, subject, advice, _lines(answer, uncompared))
 
     def _of(self, some: Sequence[Compared]) -> str:

@@ -42,22 +42,27 @@ def obstacles(run: RunSpec, variants: Iterable[str]) -> dict[str, Obstacle]:
     return found
 
 
-def limitation(missing: Mapping[str, Obstacle], skipped: Sequence[str]) -> Limitation:
+def limitation(
+    missing: Mapping[str, Obstacle], skipped: Sequence[str], *, are_named: bool = False
+) -> Limitation:
     """Name the missing fault types and variants in one line.
 
-    ``skipped`` is the system's ``skip_faults``. The flag in the remedy replaces that list, so it repeats it.
+    ``skipped`` is the system's ``skip_faults``. The flag in the remedy replaces that list, so it repeats it. That
+    promise has no effect if the faults ``are_named`` by ``--nemesis``.
     """
     implied = {name for one in missing for name in skipped_faults([one]) if name != one}
     names = [name for name in missing if name not in implied]
     steps = list(dict.fromkeys(step for obstacle in missing.values() for step in obstacle.remedies))
     flag = f"--promise skip_faults={','.join(dict.fromkeys([*skipped, *names]))}"
+    them = "them" if names[1:] else "it"
+    way_out = f"remove {them} from --nemesis" if are_named else f"leave {them} out with {flag}"
     by_reason: dict[str, list[str]] = {}
     for name, obstacle in missing.items():
         by_reason.setdefault(obstacle.why, []).append(name)
     return Limitation(
         Kind.FAULTS_MISSING,
         f"could not inject {listing(names, len(names))}",
-        f"{listing(steps, len(steps))}, or leave {'them' if names[1:] else 'it'} out with {flag}",
+        f"{listing(steps, len(steps))}, or {way_out}",
         names=tuple(names),
         details=tuple(f"{', '.join(faults)}: {why}" for why, faults in by_reason.items()),
     )

@@ -448,7 +448,8 @@ def _uninjected(space: SearchSpace, dropped: Mapping[str, str]) -> list[Limitati
         for name, why in dropped.items()
     }
     missing = space.missing | unstartable
-    return [missing_faults.limitation(missing, space.system.promises.skip_faults)] if missing else []
+    skipped = space.system.promises.skip_faults
+    return [missing_faults.limitation(missing, skipped, are_named=bool(space.nemesis))] if missing else []
 
 
 def tried(

@@ -219,3 +219,19 @@ def test_the_base_reports_its_cases_in_a_gate(project):
     assert answer["weak"]
     assert mentions(answer["findings"][0]["text"], "base", "nobody", "never true")
     assert not mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
+
+
+@pytest.mark.needs("git")
+@pytest.mark.usefixtures("only_the_hunt")
+@pytest.mark.parametrize("edits_code", [False, True])
+def test_splitting_a_change_is_advised_only_if_it_has_more_than_a_requirement(
+    project, monkeypatch, edits_code
+):
+    end_hunts_after(monkeypatch, 15)
+    project.commit(projects.CORRECT, **{"requirements.txt": "msgspec>=0.18\n"})
+    project.edit(REWRITTEN if edits_code else projects.CORRECT)
+    (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
+    assert project.gate("--minutes=30").code == 0
+    [lack] = [one for one in answer_to(project, NOTICED)["limitations"] if one["kind"] == "not-compared"]
+    assert mentions(lack["remedy"], "--strict", "by hand")
+    assert ("apart" in lack["remedy"]) == edits_code

@@ -122,3 +122,11 @@ def test_a_fault_that_runs_only_by_name_is_not_blamed_on_root(hunt):
     [note] = [note for note in never_generated(hunt()) if "vanish" in note.names]
     assert "--nemesis" in note.subject
     assert "root" not in note.subject
+
+
+def test_a_named_fault_is_left_out_by_nemesis_and_any_other_by_a_promise(hunt):
+    dropped = {"pause": "n1 exited"}
+    named = weakness(hunt(nemesis=["kill", "pause"]), dropped).remedy
+    assert "--nemesis" in named
+    assert "skip_faults" not in named
+    assert "skip_faults" in weakness(hunt(), dropped).remedy
