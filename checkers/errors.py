@@ -7,11 +7,13 @@ from enum import Flag, auto
 from typing import Any
 
 from checkers.runs.stats import error_code
-
-# How the errors of our own clients begin. Histories store them as text, so these must not change.
-REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
-OPEN_FAILED, CONNECT_FAILED = "cannot open", "cannot connect"
-CANNOT_OPEN = f"{OPEN_FAILED} a client: "
+from splitbrain_io.client_errors import (
+    CANNOT_OPEN,
+    CONNECT_FAILED,
+    OPEN_FAILED,
+    REJECTED_FIRST,
+    REJECTED_LAST,
+)
 
 
 class ErrorKind(Flag):

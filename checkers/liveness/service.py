@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from checkers.errors import REJECTED_FIRST, REJECTED_LAST, ErrorKind, classify  # noqa: F401 (once defined here)
+from checkers.errors import ErrorKind, classify
 from checkers.history import Op
 from checkers.liveness.sporadic import Tally
 from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
 from checkers.runs.stats import ANSWERS, answers, error_code, refused
+from splitbrain_io.client_errors import REJECTED_FIRST, REJECTED_LAST  # noqa: F401 (once defined here)
 
 if TYPE_CHECKING:
     from checkers.liveness.excuses import Excuse

@@ -7,11 +7,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
-from checkers.errors import REJECTED_FIRST, REJECTED_LAST
 from checkers.formatting import canonical
 from checkers.requests import ClientName
 from harness.runtime import Believe
 from nodes.description import Translate
+from splitbrain_io.client_errors import REJECTED_FIRST, REJECTED_LAST
 from workloads.port import CallError, CallTimeoutError
 
 MS = 1_000_000

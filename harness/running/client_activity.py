@@ -8,13 +8,14 @@ from itertools import groupby, pairwise
 
 from msgspec.structs import replace
 
-from checkers.errors import CANNOT_OPEN, ErrorKind, classify
+from checkers.errors import ErrorKind, classify
 from checkers.faults import FINAL, faults, phase_position
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.result import Result
 from checkers.runs.stats import NO_OVERLAP, UNOPENED, Stats, answered
 from harness.planning.spec import SECOND, RunSpec
+from splitbrain_io.client_errors import CANNOT_OPEN
 
 RELAPSES_MIN = 5
 """Clients keep failing to open if a node alternates this often between that and serving. A restart does so once."""

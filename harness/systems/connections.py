@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
-from checkers.errors import CONNECT_FAILED
 from harness.eager import Handover
 from harness.systems.port import UNSERVED, RefusedError
+from splitbrain_io.client_errors import CONNECT_FAILED
 
 CONNECT_S = 1.0
 IDLE_MAX = 32

@@ -22,7 +22,6 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from checkers.errors import CANNOT_OPEN
 from harness.systems import maintenance
 from harness.systems.port import (
     CRASH,
@@ -37,6 +36,7 @@ from harness.systems.port import (
 )
 from harness.systems.sql.client import MISTAKES
 from harness.systems.user_client import reply
+from splitbrain_io.client_errors import CANNOT_OPEN
 from splitbrain_loader import load
 
 PORT = 9000

@@ -15,9 +15,9 @@ from http.client import HTTPConnection, HTTPMessage
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
-from checkers.errors import CONNECT_FAILED
 from harness.systems.http import HttpError, code_of
 from harness.systems.port import UNAVAILABLE, UNSERVED, RefusedError
+from splitbrain_io.client_errors import CONNECT_FAILED
 
 READ_METHODS = ("GET", "HEAD")
 SUCCESS = range(200, 300)

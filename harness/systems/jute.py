@@ -12,8 +12,8 @@ import struct
 from contextlib import suppress
 from enum import IntEnum
 
-from checkers.errors import OPEN_FAILED
 from harness.systems.port import UNSERVED, RefusedError
+from splitbrain_io.client_errors import OPEN_FAILED
 
 CONNECT_S = 2.0
 CREATE, GET, SET, SYNC = 1, 4, 5, 9

@@ -12,10 +12,10 @@ from typing import Any, Protocol, Self
 
 import msgspec
 
-from checkers.errors import CANNOT_OPEN  # noqa: F401 (it was defined here)
 from harness.errors import UsageError, one_line
 from nodes.description import Membership
 from nodes.promises import Group, Needs, Promises
+from splitbrain_io.client_errors import CANNOT_OPEN  # noqa: F401 (it was defined here)
 from splitbrain_loader.renamed import alias_fields
 
 UNANSWERED = 0

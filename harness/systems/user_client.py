@@ -21,7 +21,6 @@ from functools import cached_property, partial
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
-from checkers.errors import CANNOT_OPEN
 from harness.eager import Handover
 from harness.systems.optional_names import is_placeholder
 from harness.systems.port import (
@@ -35,6 +34,7 @@ from harness.systems.port import (
     UnknownError,
 )
 from harness.systems.wrong_port import PortCheck
+from splitbrain_io.client_errors import CANNOT_OPEN
 
 T = TypeVar("T")
 Outcome = tuple[Any, Exception | None]

@@ -7,7 +7,6 @@ from contextlib import suppress
 from textwrap import shorten
 from typing import Any, TypeVar
 
-from checkers.errors import CANNOT_OPEN
 from harness.systems.port import (
     KEY_DOES_NOT_EXIST,
     NOT_SUPPORTED,
@@ -22,6 +21,7 @@ from harness.systems.port import (
 )
 from harness.systems.sql.dialects import AMEND, DIALECTS, SERIALIZABLE, Dialect, dialect_of, level_of
 from harness.systems.sql.statements import Statements, is_value
+from splitbrain_io.client_errors import CANNOT_OPEN
 
 T = TypeVar("T")
 

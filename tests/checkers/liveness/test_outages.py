@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from checkers.errors import REJECTED_FIRST
 from checkers.history import Op
 from checkers.liveness.progress import Progress
 from checkers.liveness.quorums import allowance_s
 from checkers.result import Result
+from splitbrain_io.client_errors import REJECTED_FIRST
 from tests.checkers.histories import types
 from tests.checkers.liveness.fault_events import (
     NODES,

@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from checkers.errors import CANNOT_OPEN
 from checkers.result import Anomaly, Result
 from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.gate import Gate, judge
@@ -23,6 +22,7 @@ from harness.shrinking.same_failure import SameFailure
 from harness.shrinking.search import shrunk_directory
 from harness.storage.store import Store
 from harness.systems.port import STATEMENT
+from splitbrain_io.client_errors import CANNOT_OPEN
 from tests.harness.campaigns.entries import entry
 
 LOST = Result("invalid", "set-full", [Anomaly("lost")])

@@ -2,13 +2,13 @@
 
 import pytest
 
-from checkers.errors import CANNOT_OPEN
 from checkers.history import NEMESIS, Op
 from checkers.result import Result
 from harness.diagnosis.run_summary import warned
 from harness.planning.spec import RunSpec
 from harness.running.client_activity import with_client_activity
 from harness.systems.port import UNSERVED
+from splitbrain_io.client_errors import CANNOT_OPEN
 
 
 def checked(script, clients=2):

@@ -1,6 +1,8 @@
 """A client that runs inside the node: outcomes cross the connection, and faults hit the library."""
 
 import logging
+import subprocess
+import sys
 import warnings
 from pathlib import Path
 
@@ -135,3 +137,8 @@ def test_the_issue_of_a_hang_has_the_library_the_error_and_the_stacks(call):
     assert "in deadlock" in issue
     assert "## Errors that" in issue
     assert "sys.path" not in issue
+
+
+def test_a_node_starts_without_loading_the_checkers():
+    code = "import sys, harness.systems.embedded; sys.exit('checkers' in sys.modules)"
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
