@@ -24,7 +24,15 @@ from harness.hunting import large_value_trial
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
 from harness.hunting.services import aimed
-from harness.hunting.space import LIVE_NODES, SearchSpace, calibrated, measured, search_space, with_lead
+from harness.hunting.space import (
+    LIVE_NODES,
+    SearchSpace,
+    calibrated,
+    measured,
+    search_space,
+    with_lead,
+    without_power_losses,
+)
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -128,6 +136,8 @@ def prepare(
     ):
         if must_try:
             space, trials = _tried(space, say, on_step, budget, trials_until, defers=defers)
+        if base.bin and not trials.wrote_files:
+            space = without_power_losses(space)
         on_step(MEASURING)
         with budget.spending() as waiting_s:
             space = measured(space, say, time.monotonic() + waiting_s)

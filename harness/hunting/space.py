@@ -54,6 +54,7 @@ FULL_COW = f"disk:{disk.FULL_COW}"
 TAMPER = "byzantine:tamper"
 UNCLAIMED = "the system does not claim to tolerate that"
 SKIPPED = "the promise `skip_faults` leaves that out"
+NO_FILES = "no node wrote to SPLITBRAIN_DATA while it served the trials"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
 UNFIT_MAX = 8
@@ -230,8 +231,19 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
         if "power-loss" not in system.adapter.faults:  # it acknowledges writes before they are synced
             variants.add("disk:failed-sync")
     elif system.protocol is None:
-        hunted -= {"power-loss", "disk"}
+        hunted.remove("disk")
+        if "kill" in system.promises.skip_faults:  # it promises no durability
+            hunted.remove("power-loss")
     return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER, FULL_COW}
+
+
+def without_power_losses(space: SearchSpace) -> SearchSpace:
+    """Return ``space`` for a ``--bin`` node that keeps no files, unless the user has asked for power losses."""
+    faults = {name: variants for name, variants in space.faults.items() if name != "power-loss"}
+    if space.nemesis or not faults:
+        return space
+    missing = {name: obstacle for name, obstacle in space.missing.items() if name != "power-loss"}
+    return replace(space, faults=faults, missing=missing, unfit={"power-loss": NO_FILES} | space.unfit)
 
 
 def _wanted(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:

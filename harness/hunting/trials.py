@@ -7,6 +7,7 @@ may also fail on what an earlier one has left in the cluster, so only the first 
 from __future__ import annotations
 
 import asyncio
+import os
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
@@ -79,6 +80,8 @@ class Trials(msgspec.Struct, kw_only=True):
     """the median latency of the slowest kind of operation"""
     leads: list[Lead] = []
     """the failures of workloads that the system serves"""
+    wrote_files: bool = False
+    """whether a ``--bin`` node changed its data directory while it served"""
     logs: dict[str, bytes] = {}
     """the end of each node's log on the last cluster"""
 
@@ -114,8 +117,10 @@ def try_on_one_cluster(
             workload = planned.spec.workload
             on_step(f"trying {workload} without faults")
             recorder = Recorder(None, unbuffered=False)
+            files = _data_files(base, Path(folder))
             reason, results = await _outcome(planned, cluster, recorder)
             if not reason:
+                trials.wrote_files |= _data_files(base, Path(folder)) != files
                 if merge(results) == "invalid":
                     leads.append(_lead(base, workload, recorder.ops, results, is_first=planned is plans[0]))
                     trials.leads.append(leads[-1])
@@ -162,6 +167,18 @@ def try_pending(base: RunSpec, trials: Trials, within_s: float, delay_s: float =
         while trials.pending:
             try_on_one_cluster(base, trials)
     return trials
+
+
+def _data_files(base: RunSpec, cluster: Path) -> dict[Path, tuple[int, int]]:
+    """Return the modification time and size of everything in the data directories of ``--bin`` nodes."""
+    found = {}
+    for data in cluster.glob("nodes/*/data") if base.bin else ():
+        for directory, _, names in os.walk(data):
+            for path in (Path(directory), *(Path(directory, name) for name in names)):
+                with suppress(OSError):  # the node has removed it
+                    status = path.stat()
+                    found[path] = status.st_mtime_ns, status.st_size
+    return found
 
 
 def _latency_s(history: Iterable[Op]) -> float:
