@@ -84,6 +84,8 @@ class Rule(NamedTuple):
     """what its line begins with in the output of a test, a campaign or a hunt"""
     is_routine: bool = False
     """whether it is so common that the console leaves its remedy to ``--verbose``"""
+    needs_review: bool = True
+    """false for a warning that a few of any hunt's runs may earn, which a gate has only in its report"""
 
 
 RULES = {
@@ -123,13 +125,18 @@ RULES = {
     Kind.BUSY_MACHINE: Rule(Effect.WEAK, "The gate's runs lacked CPU time."),
     Kind.UNTRIED: Rule(Effect.WARNING, "Time ran out before some workloads or faults were tried."),
     Kind.WORKLOAD_SKIPPED: Rule(Effect.WARNING, "A workload could not be checked."),
-    Kind.UNKNOWN_RUNS: Rule(Effect.WARNING, "Some short runs were unknown."),
-    Kind.STARVED: Rule(Effect.WARNING, "A run lacked CPU time."),
+    Kind.UNKNOWN_RUNS: Rule(Effect.WARNING, "Some short runs were unknown.", needs_review=False),
+    Kind.STARVED: Rule(Effect.WARNING, "A run lacked CPU time.", needs_review=False),
     Kind.FAULTS_INEFFECTIVE: Rule(
-        Effect.WARNING, "Faults were late, too short or not felt, or missed their target.", is_routine=True
+        Effect.WARNING,
+        "Faults were late, too short or not felt, or missed their target.",
+        is_routine=True,
+        needs_review=False,
     ),
     Kind.FAULTS_UNCREDITED: Rule(Effect.WARNING, "An expected failure was not shown to need its faults."),
-    Kind.CHECKER_WARNING: Rule(Effect.WARNING, "A checker found that runs tested little."),
+    Kind.CHECKER_WARNING: Rule(
+        Effect.WARNING, "A checker found that runs tested little.", needs_review=False
+    ),
     Kind.CHECKER_REMARK: Rule(Effect.WARNING, "A checker qualified its valid verdict.", label="note"),
     Kind.NOT_CHECKED: Rule(Effect.WARNING, "A guarantee was not checked in a run.", label="not checked"),
     Kind.NEVER_CHECKED: Rule(
@@ -137,7 +144,11 @@ RULES = {
     ),
     Kind.EXCUSED: Rule(Effect.WARNING, "A checker exempted a part of a run.", label="excused"),
     Kind.TOLERATED: Rule(
-        Effect.WARNING, "The promises allow something suspicious.", label="tolerated", is_routine=True
+        Effect.WARNING,
+        "The promises allow something suspicious.",
+        label="tolerated",
+        is_routine=True,
+        needs_review=False,
     ),
     Kind.NOTHING_TO_CHECK: Rule(
         Effect.NOTE, "A checker of nodes or timing had nothing to check.", label="not checked in any run"

@@ -28,12 +28,12 @@ def limitations(entries: Sequence[Entry], tried: Tried | None = None) -> list[Li
             *_short_faults(total),
             *_uncredited(entries),
             *_of_runs(entries),
-            *_unchecked(total),
+            *_unchecked(total, entries),
             *tolerated(total),
         ]
     long = [entry for entry in entries if entry.group != SHORT]
     total = overall(tried.by_workload or by_workload(long))
-    return [*_of_hunt(tried), *_of_runs(long), *_unchecked(total), *tolerated(total, is_hunt=True)]
+    return [*_of_hunt(tried), *_of_runs(long), *_unchecked(total, long), *tolerated(total, is_hunt=True)]
 
 
 def tolerated(total: WorkloadTotals, *, is_hunt: bool = False) -> Iterator[Limitation]:
@@ -115,9 +115,11 @@ def _of_runs(entries: Sequence[Entry]) -> Iterator[Limitation]:
         yield Limitation(Kind.CHECKER_WARNING, f"in all runs together, {missed}")
 
 
-def _unchecked(total: WorkloadTotals) -> Iterator[Limitation]:
-    guarantees = [labels.label(name) for name in total.never_checked if scope.is_about_responses(name)]
-    others = [labels.label(name) for name in total.never_checked if not scope.is_about_responses(name)]
+def _unchecked(total: WorkloadTotals, entries: Sequence[Entry]) -> Iterator[Limitation]:
+    moot = ["convergence"] if {entry.nodes for entry in entries} == {1} else []
+    missed = [name for name in total.never_checked if scope.is_about_responses(name) and name not in moot]
+    guarantees = [labels.label(name) for name in missed]
+    others = [labels.label(name) for name in total.never_checked if name not in missed]
     if guarantees:
         extent = "".join(f", {name}" for name in others)
         yield Limitation(Kind.NEVER_CHECKED, ", ".join(guarantees), extent=extent)

@@ -140,6 +140,11 @@ class Answer(msgspec.Struct, kw_only=True):
         return sorted(having(self.limitations, *effects), key=rank)
 
     @property
+    def warnings(self) -> list[Limitation]:
+        """The warnings that a reviewer should see. The others are only for the report."""
+        return [one for one in self.lacking(Effect.WARNING) if one.rule.needs_review]
+
+    @property
     def undecided(self) -> str:
         """Why all or part of the question is still open; empty if it is not."""
         return next((one.text for one in self.lacking(Effect.INCONCLUSIVE)), "")

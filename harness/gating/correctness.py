@@ -34,7 +34,7 @@ from harness.hunting.preparation import prepare
 from harness.hunting.scheduler import Bounds, Goal
 from harness.hunting.settings import open_settings
 from harness.hunting.simulated_scheduler import SimulatedScheduler
-from harness.limitations import LESS_LOAD, SEED, Kind, Limitation
+from harness.limitations import LESS_LOAD, SEED, Effect, Kind, Limitation, having
 from harness.planning.random_settings import drawn_settings
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -188,7 +188,14 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         doubt = _doubt(hunter, valid)
         found.limitations += [doubt] if doubt else hunter.floor.lack_of_runs(valid, hunter.hunted_s)
         found.limitations += _weaknesses(hunter, inquiry.jobs)
+        found.limitations += warnings_of(hunter.runner.state.runs, hunter.runner.state.tried)
     return found
+
+
+def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
+    """Return the warnings of a hunt, except those that a gate words in its own way."""
+    warnings = having(caveats.limitations(runs, tried), Effect.WARNING) if tried else []
+    return [one for one in warnings if one.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
 
 
 def tolerated_by(tried: Tried | None) -> list[str]:

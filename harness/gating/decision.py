@@ -9,7 +9,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
-from harness.limitations import WEAKLY, Effect, Limitation
+from harness.limitations import WEAKLY, Limitation
 
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
@@ -56,7 +56,7 @@ class Section(msgspec.Struct):
         answer = self.answer
         if answer.verdict != "valid":
             return "failed" if answer.verdict == "invalid" else "undecided"
-        if answer.lacking(Effect.WEAK, Effect.WARNING) or any(finding.warns for finding in answer.findings):
+        if answer.weak or answer.warnings or any(finding.warns for finding in answer.findings):
             return "warning"
         if answer.skipped:
             return "not checked"

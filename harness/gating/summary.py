@@ -92,7 +92,7 @@ def _warnings(section: Section) -> Iterator[Point]:
     for finding in shown:
         parts = heading(finding), ADVICE.get(section.question), more
         yield Point(section, " ".join(filter(None, parts)), finding)
-    yield from (_point(section, one) for one in section.answer.lacking(Effect.WARNING))
+    yield from (_point(section, one) for one in section.answer.warnings)
 
 
 def _is_repeated(section: Section, finding: Finding) -> bool:
@@ -172,7 +172,7 @@ def statement(section: Section) -> str:
         concerns = [
             *(one.subject for one in answer.lacking(Effect.WEAK)),
             *warnings,
-            *(one.subject for one in answer.lacking(Effect.WARNING)),
+            *(one.subject for one in answer.warnings),
         ]
         return sentence(concerns[0])
     return answer.brief or (NO_SLOWDOWN if section.question == SLOWER else answer.summary)

@@ -11,12 +11,14 @@ import msgspec
 import pytest
 
 from harness.campaigns import caveats
+from harness.campaigns.workload_totals import Scope
 from harness.diagnosis import run_limitations
 from harness.gating import reports, summary, terminal
 from harness.gating.answers import Answer
 from harness.gating.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget
 from harness.limitations import MINUTES, MORE_TIME, RULES, Effect, Kind, Limitation
 from splitbrain_loader.names import ROOT
+from tests.harness.campaigns.entries import entry
 from tests.text import mentions
 
 COMMAND = "gate --minutes=2 --seed=1 --require-tested"
@@ -76,7 +78,8 @@ def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
     lack, effect = sample(kind), RULES[kind].effect
     decision = decided(lack, is_strict=is_strict)
     is_open = effect is Effect.INCONCLUSIVE or (effect is Effect.WEAK and is_strict)
-    assert decision.word == ("undecided" if is_open else "passed" if effect is Effect.NOTE else "warning")
+    is_shown = effect is not Effect.NOTE and RULES[kind].needs_review
+    assert decision.word == ("undecided" if is_open else "warning" if is_shown else "passed")
     assert bool(decision.weaknesses) == (effect is Effect.WEAK)
 
     page = reports.write(decision, tmp_path)
@@ -87,7 +90,7 @@ def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
     assert bool(ET.fromstring(junit).findall(".//failure")) == is_open
     annotations = "\n".join(reports.github_annotations(decision))
     for text in (printed(decision), (tmp_path / reports.SUMMARY_FILE).read_text(), annotations):
-        assert (lack.text in text) == (effect is not Effect.NOTE)
+        assert (lack.text in text) == is_shown
 
     stored = (tmp_path / reports.DECISION_FILE).read_bytes()
     answer = json.loads(stored)["sections"][0]["answer"]
@@ -155,3 +158,9 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
     assert called.code == 0
     above, _, _ = called.out.partition("verdict: ")
     assert [lack.brief in above for lack in lacks] == [lack.effect is Effect.WARNING for lack in lacks]
+
+
+@pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.NOTHING_TO_CHECK), (3, Kind.NEVER_CHECKED)])
+def test_a_single_node_has_no_convergence_to_check(nodes, kind):
+    run = entry(0, nodes=nodes, scope=Scope(not_checked=["convergence"]))
+    assert [one.kind for one in caveats.limitations([run])] == [kind]

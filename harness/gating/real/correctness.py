@@ -19,7 +19,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
 from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry, headline
-from harness.gating.correctness import QuietProgress, tolerated_by
+from harness.gating.correctness import QuietProgress, tolerated_by, warnings_of
 from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run
@@ -195,6 +195,7 @@ class RealHunt:
         elif not self._bench.has_failed:
             answer.limitations += islice(self._doubts(), 1)
             answer.limitations += self._below_floor()
+            answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
         answer.tolerated = tolerated_by(state.tried)
         if base := self._bench.base_failure:

@@ -8,10 +8,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.campaigns import caveats
 from harness.gating import cases, timing, untested
 from harness.gating.change import Change
 from harness.gating.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
 from harness.gating.reach import Compared, Reach, differing_runs
+from harness.limitations import Kind, Limitation
 from harness.sim.probes import probing
 from tests.harness.gating import projects
 from tests.harness.gating.projects import REWRITTEN, end_hunts_after, only_the_hunt, project
@@ -235,3 +237,25 @@ def test_splitting_a_change_is_advised_only_if_it_has_more_than_a_requirement(
     [lack] = [one for one in answer_to(project, NOTICED)["limitations"] if one["kind"] == "not-compared"]
     assert mentions(lack["remedy"], "--strict", "by hand")
     assert ("apart" in lack["remedy"]) == edits_code
+
+
+@pytest.mark.needs("git")
+@pytest.mark.usefixtures("only_the_hunt")
+@pytest.mark.parametrize(
+    ("kind", "is_shown"),
+    [
+        (Kind.UNKNOWN_RUNS, False),
+        (Kind.CHECKER_WARNING, False),
+        (Kind.WORKLOAD_SKIPPED, True),
+        (Kind.NEVER_CHECKED, True),
+    ],
+)
+def test_a_gate_passes_on_the_warnings_of_its_hunt(project, monkeypatch, kind, is_shown):
+    end_hunts_after(monkeypatch, 15)
+    monkeypatch.setattr(caveats, "_of_runs", lambda _entries: [Limitation(kind, "the-gap")])
+    project.edit(REWRITTEN)
+    assert project.gate("--minutes=30").code == 0
+    lacks = answer_to(project, CORRECT)["limitations"]
+    assert (kind, "the-gap") in [(one["kind"], one["subject"]) for one in lacks]
+    assert "the-gap" in project.result("report.html")
+    assert ("the-gap" in project.result("summary.md")) == is_shown
