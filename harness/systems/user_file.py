@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -168,9 +169,11 @@ class ClientFileAdapter(Adapter):
         """Return the programs that must load the clock library for clock faults to be enabled.
 
         If the user's file neither lists programs nor provides a way to read a member's clock, return ``("",)``. This
-        invalid program name disables clock faults.
+        invalid program name disables clock faults. Our own Python hosts an embedded library or an MCP server.
         """
         del config
+        if self.embedded_file or self.clients_start_servers:
+            return sys.executable, *self.programs
         return self.programs or (() if self.tells_clock() else ("",))
 
     def reports_leader(self) -> bool:

@@ -130,3 +130,19 @@ def test_a_named_fault_is_left_out_by_nemesis_and_any_other_by_a_promise(hunt):
     assert "--nemesis" in named
     assert "skip_faults" not in named
     assert "skip_faults" in weakness(hunt(), dropped).remedy
+
+
+HOSTED = {
+    "embedded": "from splitbrain.adapters import Embedded\nclass Client(Embedded):\n"
+    "    def open(self, directory): pass\n    def invoke(self, op): pass\n    def close(self): pass\n",
+    "mcp": "server = 'true'\ndef invoke(op, call): pass\n",
+}
+
+
+@pytest.mark.needs("faketime")
+@pytest.mark.parametrize("kind", HOSTED)
+def test_a_system_that_our_python_hosts_needs_no_programs_for_clock_faults(tmp_path, kind):
+    (file := tmp_path / "hosted.py").write_text(HOSTED[kind])
+    space = search_space(RunSpec(system=str(file), env="process"), ["register"])
+    assert space.has("clock:jump")
+    assert "clock" not in space.missing
