@@ -91,6 +91,8 @@ class StoredGate(msgspec.Struct, frozen=True):
     """for each line, the exit code that its criterion alone would cause"""
     runs: list[list[str]] = []
     """for each line, the directories of the runs that broke its criterion"""
+    weak: list[str] = []
+    """why a pass is weak, with the remedies"""
 
     def conclusion(self, code: int | None) -> Conclusion:
         """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""

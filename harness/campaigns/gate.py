@@ -81,8 +81,13 @@ class Judgement(msgspec.Struct):
         return conclude(self.code, self.lines, self.codes, self.runs)
 
     @property
+    def weak(self) -> list[str]:
+        """Why a pass is weak; nothing if there is no pass."""
+        return [one.text for one in having(self.limitations, Effect.WEAK)] if self.passed else []
+
+    @property
     def is_weak(self) -> bool:
-        return self.passed and bool(having(self.limitations, Effect.WEAK))
+        return bool(self.weak)
 
 
 def judge(

@@ -590,7 +590,9 @@ class CampaignRunner:
             seeds=f"{seeds[0]}..{seeds[-1]}" if len(seeds) > 1 else str(seeds[0]),
             digest=self.digest,
             code=judgement.code,
-            gate=StoredGate(judgement.passed, judgement.lines, judgement.codes, judgement.runs),
+            gate=StoredGate(
+                judgement.passed, judgement.lines, judgement.codes, judgement.runs, judgement.weak
+            ),
             figures=total,
             hunts=hunts(runs),
             runs=runs,

@@ -61,6 +61,8 @@ class Campaign(msgspec.Struct, frozen=True, kw_only=True):
     seeds: str
     reason: str = ""
     """the criterion that decided a campaign which did not pass"""
+    weak: list[str] = []
+    """why its pass is weak"""
     lines: list[str]
     runs: tuple[Row, ...]
     under_way: tuple[str, ...]
@@ -119,6 +121,7 @@ class _CampaignReader:
             state=state,
             seeds=self._state.seeds,
             reason=conclusion.reason if state in ("failed", "inconclusive") else "",
+            weak=self._state.gate.weak if state == "passed" else [],
             lines=[*self._state.gate.lines, *(failure.line for failure in self._state.known)],
             runs=tuple(self._entries[number] for number in sorted(self._entries)),
             under_way=under_way,

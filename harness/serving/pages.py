@@ -116,6 +116,7 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
         "state": campaign.state,
         "tag": STATES.get(campaign.state, "unknown"),
         "reason": campaign.reason,
+        "weak": campaign.weak,
         "name": campaign.folder if alone else campaign.name,
         "link": quote(campaign.folder),
         "systems": prose.listing(sorted({row.system for row in campaign.runs}), 3),

@@ -149,6 +149,8 @@ def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, c
         assert all(lack.text in text for text in files)
     for text in (called.out, *files[:2]):
         assert mentions(text, "weak evidence") == (effect is Effect.WEAK)
+    stored = json.loads(page.with_name("campaign.json").read_text())
+    assert stored["gate"]["weak"] == [lack.text for lack in lacks if effect is Effect.WEAK]
 
 
 def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):

@@ -297,3 +297,12 @@ def test_an_empty_store_says_so(tmp_path) -> None:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         assert "No runs yet" in Browser(server).text("/")
         server.shutdown()
+
+
+def test_the_list_marks_a_weak_pass(store, browser) -> None:
+    assert "weak evidence" not in browser.text("/")
+    file = campaign(store, "unprivileged", [run(0)]) / "campaign.json"
+    state = msgspec.json.decode(file.read_bytes())
+    state["gate"]["weak"] = ["could not inject <partition>"]
+    file.write_bytes(msgspec.json.encode(state))
+    assert mentions(browser.text("/"), "weak evidence", "&lt;partition&gt;")
