@@ -25,13 +25,17 @@ def of_pass(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
     return [
         *of_checkers(results),
         *unfelt,
-        *missed_targets(case, faults),
-        *fixed_monotonic_clocks(faults),
+        *of_faults(case, faults),
         *_unchecked(results),
         *_remarks(results),
         *(Limitation(Kind.EXCUSED, str(one)) for result in results for one in exemptions(result)),
         *(Limitation(Kind.TOLERATED, one.what) for result in results for one in result.tolerated),
     ]
+
+
+def of_faults(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
+    """Return the faults that took effect, but not in the way that was asked for."""
+    return [*missed_targets(case, faults), *fixed_monotonic_clocks(faults)]
 
 
 def of_load(summary: Mapping[str, Any], results: Sequence[Result]) -> list[Limitation]:

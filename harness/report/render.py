@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from checkers import exemptions, scope
-from harness.diagnosis import prose, verdict_summary
+from harness.diagnosis import prose, run_limitations, verdict_summary
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import headline
@@ -82,6 +82,7 @@ def draw(case: Case, about: About) -> str:
     views = [view(*run, _DATA_BUDGET // len(runs), about.checker_options, about.redactor) for run in runs]
     commands = {"minimized": about.smallest_command, "original": about.replay_command}
     diagrams = [diagram(name, one, its, commands[name]) for name, one, its, _ in runs]
+    lacks = run_limitations.of_faults(case, found.faults) if case.verdict == "valid" else []
     return assets.render(
         "report.html.j2",
         _SCRIPTS,
@@ -97,6 +98,7 @@ def draw(case: Case, about: About) -> str:
         sentence=verdict_summary.sentence(case, found.faults),
         notes=[
             *notes,
+            *(prose.sentence(one.line) for one in lacks),
             *map(prose.sentence, exemptions.summary(case.results) if case.verdict == "valid" else ()),
         ],
         held=scope.held(case.results) if case.verdict == "valid" else {},

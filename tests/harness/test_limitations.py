@@ -166,3 +166,11 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
 def test_a_single_node_has_no_convergence_to_check(nodes, kind):
     run = entry(0, nodes=nodes, scope=Scope(not_checked=["convergence"]))
     assert [one.kind for one in caveats.limitations([run])] == [kind]
+
+
+def test_the_report_of_a_run_says_what_its_faults_lacked(call, monkeypatch):
+    lack = sample(Kind.FAULTS_INEFFECTIVE)
+    monkeypatch.setattr(run_limitations, "fixed_monotonic_clocks", lambda _faults: [lack])
+    called = call("test", *SMALL.split())
+    *_, last = (line for line in called.out.splitlines() if line.startswith("report: "))
+    assert lack.text in Path(last.removeprefix("report: ")).read_text()
