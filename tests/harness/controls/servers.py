@@ -69,7 +69,8 @@ SERVERS = (
         nodes=3,
         workload="register",
         unsynced={"flag": "--unsafe-no-fsync"},
-        damage=r"crc mismatch|failed to read WAL|failed to repair|repaired",
+        # A record is parsed before its checksum is compared.
+        damage=r'crc mismatch|failed to read WAL|failed to repair|repaired|"error":"proto: ',
         is_go=True,
     ),
     Server(

@@ -1,7 +1,7 @@
 """The example's beanstalkd with an observer.
 
 Its log has no checksums, so it cannot notice damage to a job's body. The jobs are therefore tiny here, and the log
-consists of their headers.
+consists of their headers. It is one large file, because an old file that has been compacted holds no job.
 """
 
 from __future__ import annotations
@@ -21,4 +21,6 @@ class Probe(Stream):
 
 beanstalkd = example("beanstalkd")
 beanstalkd.PADDING = "x"
+with_small_logs = beanstalkd.command
+beanstalkd.command = lambda place: [*with_small_logs(place), "-s1048576"]
 globals().update(observed(beanstalkd, {beanstalkd.port: Probe}))
