@@ -16,6 +16,7 @@ from harness.hunting.generate_long_run import drawn
 from harness.hunting.real_state import PassRun
 from harness.hunting.risky_faults import AT_START
 from harness.hunting.space import DRIFT, LIVE_NODES, SearchSpace
+from harness.planning.generated_faults import with_chosen_files
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
@@ -261,6 +262,7 @@ def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
         repeats = 1
     names = sorted(run.faults * max(1, repeats), key=lambda name: LIFE not in _parsed(name)[0].takes)
     faults = list(_in_turn(space, usual.member_names(), names, Streams(seed).stream(RECIPE)))
+    faults = with_chosen_files(faults, space.system, Streams(seed))
     # One fault without an effect does not waste the run. The hunt lists it as untested.
     checker = {"any_fault": True, **usual.options.get("checker", {})}
     spec = replace(usual, nemesis=[], faults=faults, options={**usual.options, "checker": checker})

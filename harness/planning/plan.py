@@ -20,6 +20,7 @@ from harness.planning.functions import (
     without_requests,
     workload_for,
 )
+from harness.planning.generated_faults import with_chosen_files, with_tolerated_drift
 from harness.planning.long_fault import long_fault
 from harness.planning.maintenance import is_maintenance, maintenance_faults, without_maintenance
 from harness.planning.node_settings import check_node_settings
@@ -45,8 +46,7 @@ from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
-from nemeses.types.clock import CLOCKS, WALL, is_drift, of_wall_clocks, within_drift
-from nemeses.types.disk import with_any_file
+from nemeses.types.clock import CLOCKS, WALL, is_drift
 from nodes.declarations import Declaration
 from nodes.description import System
 from splitbrain_io import assertions
@@ -429,9 +429,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         )
     if added:
         schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
-    if sut.protocol is None:
-        files = streams.stream("damaged-files")
-        schedule = Schedule(faults=[with_any_file(fault, files) for fault in schedule.faults])
+    schedule = Schedule(faults=with_chosen_files(schedule.faults, sut, streams))
     return [*nemesis, *upgrades, *maintained], schedule
 
 
@@ -440,14 +438,12 @@ def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
     clocks = [one.shape for one in aims if one.family.name == "clock"]
     if not clocks:
         return schedule
-    if planned.sut.drift_ppm is None:
-        return schedule if planned.sut.protocol else Schedule(faults=of_wall_clocks(schedule.faults))
-    most_ppm = planned.sut.drift_ppm(planned.config)
-    if not most_ppm and any(shape is not None and shape.name == "drift" for shape in clocks):
+    tolerates_none = planned.sut.drift_ppm is not None and not planned.sut.drift_ppm(planned.config)
+    if tolerates_none and any(shape is not None and shape.name == "drift" for shape in clocks):
         raise ValueError(
             f"clock:drift: {planned.spec.system} declares a `drift_ppm` of 0; to exceed it, write a schedule"
         )
-    return Schedule(faults=within_drift(schedule.faults, most_ppm))
+    return Schedule(faults=with_tolerated_drift(schedule.faults, planned.sut, planned.config))
 
 
 def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims: list[Aim]) -> list[Fault]:

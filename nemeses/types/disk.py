@@ -111,10 +111,14 @@ async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[
 
 
 def with_any_file(fault: Fault, stream: Draws) -> Fault:
-    """Let a generated corruption fault choose among the files that a third-party node reads. Leave others alone."""
+    """Let a generated corruption fault choose among the files that a third-party node reads. Leave others alone.
+
+    Its restarts take time, so it waits for earlier faults. Otherwise a majority could be damaged at once.
+    """
     if fault.family != FAMILY.name or fault.shape not in CORRUPTIONS:
         return fault
-    return replace(fault, parameters={**fault.parameters, FILE_PPM.name: FILE_PPM.draw(stream)})
+    parameters = {**fault.parameters, FILE_PPM.name: FILE_PPM.draw(stream)}
+    return replace(fault, parameters=parameters, when_ready=True)
 
 
 def _damage(shape: str, parameters: Mapping[str, int | str]) -> Damage:

@@ -16,6 +16,8 @@ import pytest
 from checkers import read_history
 from checkers.faults import Fault as Recorded
 from checkers.faults import faults
+from harness.hunting import first_pass
+from harness.hunting.space import search_space
 from harness.live.faults import disk, file_reads
 from harness.live.faults.damager import Damager
 from harness.live.faults.file_reads import ReadWatch
@@ -175,6 +177,15 @@ def test_writes_that_a_node_has_acknowledged_on_damaged_data_are_kept(tmp_path, 
         assert ("after" in state.read_text(), "before" in state.read_text()) == (serves, not serves)
 
     live(main, tmp_path / "run", bin=script(tmp_path, NODE, sys.executable), workload="echo", nodes=1)
+
+
+def test_plans_and_first_passes_choose_a_file_and_wait_for_earlier_faults(tmp_path):
+    base = RunSpec(bin=script(tmp_path, NODE, sys.executable), env="process", nodes=3, workload="echo")
+    space = search_space(base, workload=["echo"], nemesis=["disk:bit-flip"])
+    first = first_pass.spec_of(space, first_pass.PassRun("echo", ("disk:bit-flip",)), 1)
+    planned = make_plan(RunSpec(bin=base.bin, env="process", workload="echo", nemesis=["disk:bit-flip"]))
+    for generated in (first.faults, planned.schedule.faults):
+        assert {("file_ppm" in fault.parameters, fault.when_ready) for fault in generated} == {(True, True)}
 
 
 def test_damage_varies_between_the_files_that_a_node_writes_and_reads_again(shell, data):
