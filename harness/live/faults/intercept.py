@@ -6,6 +6,9 @@ A seccomp filter passes those system calls to this standalone script, which name
 reports the point on the socket ``CONTROL_FD``. The thread waits for the answer, while the other threads run on.
 With ``locks``, the calls that lock and map files are points too. ``CACHE_CALLS`` are never points.
 
+A rename within the data folder has a second point, ``after rename PATH``. The kernel cannot hold a thread after a
+call, so while that point is reported, this script renames the file itself, and later gives the thread the result.
+
 | line | from | meaning |
 |---|---|---|
 | `ID POINT` | this script | a thread waits at a point |
@@ -98,6 +101,9 @@ MACHINES = {"x86_64": (0, 0xC000003E, 317), "aarch64": (1, 0xC00000B7, 277)}
 """machine -> its column of numbers in ``CALLS``, its AUDIT_ARCH value, and its number of seccomp(2)"""
 FLAGS_AT = {"open": 1, "openat": 2}
 """the position of the flags of calls that count only if they may create or truncate a file"""
+RENAMES = {"rename": ((None, 0), (None, 1)), "renameat": ((0, 1), (2, 3)), "renameat2": ((0, 1), (2, 3))}
+"""the positions of the directory's descriptor and of the path, for the old name and for the new one"""
+AFTER = "after "
 LOCK_COMMANDS = (6, 7, 37, 38)
 """the commands of fcntl(2) that take or release a lock: F_SETLK, F_SETLKW, F_OFD_SETLK and F_OFD_SETLKW"""
 MAP_ANONYMOUS = 0x20
@@ -222,10 +228,11 @@ def receive(listener: int) -> tuple[int, int, int, list[int]]:
     return ident, tid, number, arguments
 
 
-def release(listener: int, ident: int) -> None:
-    """Let a call continue, unless its thread has died."""
+def release(listener: int, ident: int, error: int | None = None) -> None:
+    """Let a call continue, unless its thread has died. If it was made for the thread, ``error`` is its errno or 0."""
+    response = (0, CONTINUE) if error is None else (-error, 0)
     try:  # noqa: SIM105  ``suppress`` would be a large part of the cost
-        fcntl.ioctl(listener, SEND, RESPONSE.pack(ident, 0, 0, CONTINUE))
+        fcntl.ioctl(listener, SEND, RESPONSE.pack(ident, 0, *response))
     except OSError:
         pass
 
@@ -367,6 +374,20 @@ class Namer:
             self._points[number, target] = point
         return point
 
+    def rename(self, tid: int, number: int, arguments: list[int]) -> int | None:
+        """Rename a file for a thread, and return the errno or 0; None if it must do that itself."""
+        call = self._calls[number][0]
+        try:
+            old, new = (_path_for_others(tid, arguments, *positions) for positions in RENAMES[call])
+        except (OSError, OverflowError):
+            return None
+        if not all(self._file(os.path.realpath(os.path.dirname(path))) for path in (old, new)):
+            return None
+        flags = _as_int(arguments[4]) if call == "renameat2" else 0
+        renameat2 = next(number for number, row in self._calls.items() if row[0] == "renameat2")
+        result = _libc.syscall(renameat2, AT_FDCWD, os.fsencode(old), AT_FDCWD, os.fsencode(new), flags)
+        return ctypes.get_errno() if result else 0
+
     def _file(self, path: str) -> str:
         """Return the path within the data folder, with ``#`` for numbered and random words; "" if it is outside."""
         if not (path + "/").startswith(self._data):
@@ -378,6 +399,13 @@ def file_pattern(path: str) -> str:
     """Return the part of a point's name that stands for a relative path, and for all others of its kind."""
     name = NUMBERED.sub("#", RANDOM.sub("#", path))
     return "".join(c if c.isprintable() else "?" for c in name) or "."
+
+
+def _path_for_others(tid: int, arguments: list[int], fd_at: int | None, path_at: int) -> str:
+    """Return a call's path in a form that means the same file to this process. Raises OSError, OverflowError."""
+    path = os.fsdecode(_read(tid, arguments[path_at], PATH_BYTES).partition(b"\0")[0])
+    fd = AT_FDCWD if fd_at is None else _as_int(arguments[fd_at])
+    return os.path.join(f"/proc/{tid}/cwd" if fd == AT_FDCWD else f"/proc/{tid}/fd/{fd}", path)
 
 
 def _read(tid: int, address: int, size: int) -> bytes:
@@ -442,6 +470,10 @@ class Supervisor:
         self._control = control
         self._namer = namer
         self._waiting: dict[int, str] = {}
+        self._renames: dict[int, tuple[int, int, list[int]]] = {}
+        """the thread, number and arguments of each rename that waits at its first point"""
+        self._errors: dict[int, int] = {}
+        """the result of each rename that waits at its second point"""
         self._muted: set[str] = set()
         self._is_resting = False
         self._partial = b""
@@ -478,11 +510,26 @@ class Supervisor:
             point = "" if self._is_resting else self._namer.point(tid, number, arguments)
         except (OSError, OverflowError, struct.error):  # the call has bad arguments, or the thread has died
             point = ""
+        if point.startswith("rename "):
+            self._renames[ident] = tid, number, arguments
         if point and point not in self._muted:
-            self._waiting[ident] = point
-            self._control.sendall(f"{ident} {point}\n".encode())
+            self._report(ident, point)
         else:
-            release(self._listener, ident)
+            self._leave(ident, point)
+
+    def _report(self, ident: int, point: str) -> None:
+        self._waiting[ident] = point
+        self._control.sendall(f"{ident} {point}\n".encode())
+
+    def _leave(self, ident: int, point: str) -> None:
+        """Let a thread go on from a point. That before a rename leads to the one after it."""
+        rename = self._renames.pop(ident, None)
+        is_wanted = not self._is_resting and AFTER + point not in self._muted
+        if rename and is_wanted and (error := self._namer.rename(*rename)) is not None:
+            self._errors[ident] = error
+            self._report(ident, AFTER + point)
+        else:
+            release(self._listener, ident, self._errors.pop(ident, None))
 
     def _obey(self) -> bool:
         received = self._control.recv(1 << 16)
@@ -498,7 +545,7 @@ class Supervisor:
                 self._muted.add(point)
             elif word == b"rest":
                 self._is_resting = True
-            release(self._listener, int(ident))
+            self._leave(int(ident), point)
         return bool(received)
 
 

@@ -52,7 +52,33 @@ os.write(os.open("server.log", os.O_WRONLY | os.O_CREAT), b"2026-01-02 03:04:05 
 """
     on_log = [f"{verb} wal/#.log" for verb in ("create", "write", "sync", "truncate", "sync", "rename")]
     rest = ["sync wal", "delete wal/old?", "log saved snapshot", "create server.log", "log ready"]
-    assert python(tmp_path, code) == (["create wal", *on_log, *rest], 0)
+    assert python(tmp_path, code) == (["create wal", *on_log, "after rename wal/#.log", *rest], 0)
+
+
+@pytest.mark.needs("seccomp")
+@pytest.mark.parametrize(("point", "name"), [("rename old", "old"), ("after rename old", "new")])
+def test_a_thread_is_held_before_or_after_its_rename(tmp_path: Path, point: str, name: str) -> None:
+    code = """
+os.mkdir("old"); held = threading.Thread(target=os.rename, args=["old", "new"]); held.start(); held.join(0.3)
+os._exit(held.is_alive())
+"""
+    assert python(tmp_path, code, hold=point)[1] == 1
+    assert [path.name for path in (tmp_path / "data").iterdir()] == [name]
+
+
+@pytest.mark.needs("seccomp")
+def test_a_rename_keeps_its_result_and_its_flags(tmp_path: Path) -> None:
+    code = """
+import ctypes, errno
+libc = ctypes.CDLL(None, use_errno=True); os.mkdir("a"); os.mkdir("b")
+assert libc.rename(b"none", b"c") == -1 and ctypes.get_errno() == errno.ENOENT
+assert libc.renameat2(-100, b"a", -100, b"b", 1) == -1 and ctypes.get_errno() == errno.EEXIST
+os.rename(os.path.abspath("a"), "b/a"); os.rename("b/a", "../outside")
+"""
+    reached, status = python(tmp_path, code)
+    assert status == 0
+    assert (reached.count("after rename a"), reached[-1]) == (2, "rename b/a")
+    assert (tmp_path / "outside").is_dir()
 
 
 @pytest.mark.needs("seccomp")
