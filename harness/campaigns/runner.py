@@ -607,6 +607,7 @@ class CampaignRunner:
         if state == "finished":
             with trend_file.open("ab") as file:
                 file.write(msgspec.json.encode(total) + b"\n")
+        if state == "finished" or (interrupted and self._is_resumable):
             name = self.campaign.name
             runs = [_with_id(run, self.folder) if run.verdict != "valid" else run for run in runs]
             write_atomic(self.folder / "junit.xml", junit(name, runs, judgement))

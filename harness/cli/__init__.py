@@ -5,7 +5,7 @@
 | 0 | all valid |
 | 1 | some invalid |
 | 2 | some unknown, none invalid |
-| 130 | interrupted by ctrl-C |
+| 130 | interrupted by Ctrl-C, SIGTERM or SIGHUP |
 | 254 | invalid arguments or input file, or a full disk |
 | 255 | splitbrain itself failed, which says nothing about the system under test |
 """
@@ -21,12 +21,16 @@ from collections.abc import Sequence
 from importlib import import_module
 from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
 from harness.old_imports import attributes_of
 from harness.storage.ownership import return_at_exit
 from harness.storage.store import create_root, default_root, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
+
+if TYPE_CHECKING:
+    from harness.cli.result_files import ResultFiles
 
 GROUPS = {
     "Test a system": {
@@ -84,7 +88,14 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
     if not argv:
         say_error("no command given; see splitbrain --help")
         return USAGE
+    files = _result_files(argv)
     try:
+        if files:
+            files.start()
+        if owns_process and argv[0] not in ("check", "fleet"):  # one leaves nothing, the other has handlers
+            from harness.cli.signals import interrupt_on_termination  # noqa: PLC0415 (a check starts sooner)
+
+            interrupt_on_termination()
         if owns_process and argv[0] != "check":  # a check imports only what its history needs
             _import_for_good(argv[0])
         if "SUDO_UID" in os.environ:
@@ -92,17 +103,31 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
         code = _invoke(argv)
         sys.stdout.flush()
     except UsageError as e:
-        say_error(str(e))
-        return USAGE
+        code, message = USAGE, str(e)
     except KeyboardInterrupt:
+        if files:
+            files.interrupt()
         kept = "" if argv[0] == "cluster" else "; the results so far are kept in the store"
         say_error(f"interrupted{kept}")
         return INTERRUPTED
     except BrokenPipeError:
         raise
     except Exception as e:  # noqa: BLE001 (the last resort: every other failure has its line above)
-        return _crash(e, argv)
+        code, message = _crash(e, argv)
+    else:
+        return code
+    if files:
+        files.fail(message)
+    say_error(message)
     return code
+
+
+def _result_files(argv: Sequence[str]) -> ResultFiles | None:
+    if argv[0] not in ("run", "gate"):
+        return None
+    from harness.cli.result_files import ResultFiles  # noqa: PLC0415 (other commands start sooner)
+
+    return ResultFiles.named_in(argv)
 
 
 def _import_for_good(command: str) -> None:
@@ -145,14 +170,16 @@ def _store(argv: Sequence[str]) -> Path:
     return Path(named[-1]) if named else default_root()
 
 
-def _crash(error: Exception, argv: Sequence[str]) -> int:
+def _crash(error: Exception, argv: Sequence[str]) -> tuple[int, str]:
+    """Return the exit code and the message for an unexpected error, and store its traceback."""
     if any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):  # also if it is wrapped
         places = f"the store ({_store(argv)}), TMPDIR and XDG_CACHE_HOME"
-        say_error(f"a disk is full, so there is no verdict: {one_line(str(error))}; make room for {places}")
-        return USAGE
+        return (
+            USAGE,
+            f"a disk is full, so there is no verdict: {one_line(str(error))}; make room for {places}",
+        )
     if isinstance(error, HarnessError):
-        say_error(f"{error}: this is a bug in splitbrain")
-        return FAILED
+        return FAILED, f"{error}: this is a bug in splitbrain"
     text = one_line(f"{type(error).__name__}: {error}")
     folder = _store(argv)
     path = folder / f"crash-{utc_now()}-{os.getpid()}.txt"
@@ -162,5 +189,4 @@ def _crash(error: Exception, argv: Sequence[str]) -> int:
         where = f"; the traceback is in {path}"
     except OSError:
         where = ""
-    say_error(f"{text}: this is a bug in splitbrain{where}")
-    return FAILED
+    return FAILED, f"{text}: this is a bug in splitbrain{where}"

@@ -28,11 +28,12 @@ from harness.cli.common import (
     say_if_uncompiled,
 )
 from harness.cli.dask_option import DaskOption
+from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
 from harness.storage.gate_origin import GATES, record_change
-from harness.storage.store import Store, create_root, short_path, slug, write_atomic
+from harness.storage.store import CAMPAIGN_FILE, Store, create_root, short_path, slug, write_atomic
 from splitbrain_io.console import detail, is_verbose
 from splitbrain_io.printable import printable
 from splitbrain_io.progress import status_line
@@ -187,7 +188,7 @@ def gate(
         ref=printable(base),
         base=commit,
         head=commit and versions.commit_of(root, "HEAD"),
-        is_dirty=bool(commit and versions.git(root, "--no-optional-locks", "status", "--porcelain")),
+        is_dirty=bool(commit) and _is_dirty(root, outputs),
         command=command_line(["gate"], given, joined=True),
         skipped=scope.skipped,
         is_strict=strict,
@@ -222,9 +223,36 @@ def gate(
             remote,
             decision.ref,
         )
-        decision.sections = asking.run(scope.protocols, scope.subjects)
+        with _reporting_if_interrupted(directory, ResultFiles("gate", junit, summary)):
+            decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
     return VERDICT_CODES[decision.verdict]
+
+
+def _is_dirty(root: Path, outputs: Sequence[Path]) -> bool:
+    """Return whether anything but the gate's own files is uncommitted."""
+    from harness.planning.versions import git  # noqa: PLC0415
+
+    own = [f":(exclude,literal){path}" for path in outputs if path.is_file() and path.is_relative_to(root)]
+    return bool(git(root, "--no-optional-locks", "status", "--porcelain", "--", ".", *own))
+
+
+@contextmanager
+def _reporting_if_interrupted(directory: Path, files: ResultFiles) -> Iterator[None]:
+    """After Ctrl-C, write the report of each hunt so far. Their failures may be the base's too."""
+    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
+    from harness.campaigns.markdown_summary import escaped  # noqa: PLC0415
+
+    try:
+        yield
+    except KeyboardInterrupt:
+        hunts = sorted({state.resolve().parent for state in directory.glob(f"**/hunt-*/*/{CAMPAIGN_FILE}")})
+        pages = [short_path(campaign_report(hunt)) for hunt in hunts]
+        lines = [f"report of the runs so far: {page}" for page in pages]
+        files.interrupt_with(b"", "".join(f"- {escaped(line)}\n" for line in lines))
+        for line in lines:
+            say(line)
+        raise
 
 
 @contextmanager

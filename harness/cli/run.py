@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import sys
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
 
@@ -46,6 +47,7 @@ from harness.cli.common import (
     say,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
+from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
@@ -108,9 +110,9 @@ def run(
     content.clusters = clusters or content.clusters
     planned = plan(content, overrides, str(campaign))
     check_plan(planned, str(campaign))
-    for path, flag in ((junit, "--junit"), (summary, "--summary")):
-        if path is not None:
-            check_output(path, flag)
+    outputs = [(flag, path) for flag, path in (("--junit", junit), ("--summary", summary)) if path]
+    for flag, path in outputs:
+        check_output(path, flag)
     place = place_of(dask, jobs)
     where = open_store(store)
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
@@ -129,9 +131,12 @@ def run(
     try:
         judgement = runner.run(place or processes)
     except KeyboardInterrupt:
+        _copy_results_so_far(runner.folder, junit, summary)
         say(f"report of the runs so far: {campaign_report(runner.folder)}")
-        say(f"to continue: {command} --resume")
+        copies = [Argument(flag, str(path)) for flag, path in outputs]
+        say(f"to continue: {rerun_command(campaign, overrides, store, copies)} --resume")
         raise
+    _copy_results(runner.folder, junit, summary)  # now too, in case the command is killed while it shrinks
     failures = []
     try:
         for failure in _failures(runner, processes, shrink=not no_shrink):
@@ -168,6 +173,12 @@ def _copy_results(directory: Path, junit: Path | None, summary: Path | None) -> 
         write_atomic(junit, (directory / "junit.xml").read_bytes())
     if summary is not None:
         write_atomic(summary, relocated((directory / "summary.md").read_text("utf-8"), directory, summary))
+
+
+def _copy_results_so_far(directory: Path, junit: Path | None, summary: Path | None) -> None:
+    with suppress(FileNotFoundError):  # it was interrupted before its first run
+        text = relocated((directory / "summary.md").read_text("utf-8"), directory, summary or directory)
+        ResultFiles("run", junit, summary).interrupt_with((directory / "junit.xml").read_bytes(), text)
 
 
 def slow_python() -> str:
@@ -260,7 +271,7 @@ def _without_docker(planned: list[Planned]) -> str:
     return f"; to run without Docker, add {' or '.join(flags)}" if flags else ""
 
 
-def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:
+def rerun_command(campaign: Path, overrides: Overrides, store: Path, more: Sequence[Argument] = ()) -> str:
     """Return the shell command that repeats this campaign."""
     fields = {"env": overrides.env, "seed": overrides.seed, "time_limit": overrides.time_limit}
     given = arguments({field: value for field, value in fields.items() if value is not None})
@@ -269,7 +280,7 @@ def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:
     given += [Argument("--group", name) for name in overrides.groups]
     if str(store) != DEFAULT_STORE:
         given.append(Argument("--store", str(store)))
-    return command_line(["run", str(campaign)], given)
+    return command_line(["run", str(campaign)], [*given, *more])
 
 
 def _limit(seconds: float | None) -> float | None:

@@ -15,6 +15,7 @@ from harness.errors import UsageError, one_line
 from harness.gating.edits import TOP_LEVEL, Edit, edits
 from harness.planning import requirements, versions
 from harness.storage.provenance import PACKAGES
+from splitbrain_io.placeholders import is_placeholder
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
 
@@ -61,7 +62,10 @@ class Change:
     def files(self) -> list[Path]:
         """The ``sources`` that are new or have changed."""
         pairs = ((self.old(file), file) for file in sorted(self.sources))
-        return [new for old, new in pairs if not (old.is_file() and filecmp.cmp(old, new, shallow=False))]
+        differing = (
+            new for old, new in pairs if not (old.is_file() and filecmp.cmp(old, new, shallow=False))
+        )
+        return [file for file in differing if not is_placeholder(file)]
 
     @cached_property
     def _requirement_files(self) -> set[Path]:

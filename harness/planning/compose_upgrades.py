@@ -19,6 +19,7 @@ from harness.systems.compose.project import Project
 from harness.systems.compose.upgrade import Upgrade, upgrade_to
 from nemeses.draws import Draws
 from nemeses.types import upgrade
+from splitbrain_io.placeholders import is_placeholder
 
 GENERATED = re.compile(r"\.git|__pycache__|\.\w+_cache|\.hypothesis")
 """directories that appear when tests run, and that a project may not have told git to ignore"""
@@ -79,7 +80,7 @@ def _source_files(trees: Trees, path: Path) -> Iterator[Path]:
     is_generated = cache(lambda directory: directory == trees.old or is_generated_directory(directory))
     for file in _walk(path) if path.is_relative_to(trees.old) else _not_ignored(path):
         inner = file.parents[: max(0, len(file.parts) - len(path.parts) - 1)]
-        if not any(map(is_generated, inner)):
+        if not (any(map(is_generated, inner)) or is_placeholder(file)):
             yield file
 
 

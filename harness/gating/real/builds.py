@@ -184,7 +184,8 @@ class Order(NamedTuple):
 @contextmanager
 def _killed_on_error(shell: subprocess.Popen[bytes]) -> Iterator[None]:
     """Kill a build's processes if the block raises an exception, or if the gate is terminated meanwhile."""
-    endings = (signal.SIGTERM, signal.SIGHUP)
+    # The command line has handlers already, but a Dask worker has none.
+    endings = [one for one in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(one) == signal.SIG_DFL]
     handlers = [signal.signal(ending, lambda number, _: sys.exit(128 + number)) for ending in endings]
     try:
         yield
