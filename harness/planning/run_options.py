@@ -112,6 +112,7 @@ DURATION = Kind(
 )
 DURATION_OR_ZERO = Kind(f"0 to {SECONDS_MAX} seconds", Annotated[float, Meta(ge=0, le=SECONDS_MAX)])
 IMAGE_NAME = Kind("an image name", Annotated[str, Meta(min_length=1)])
+DIRECTORY = Kind("the path of a directory", Annotated[str, Meta(min_length=1)])
 PATTERN = Kind("a regular expression", Annotated[str, Meta(min_length=1)], _is_pattern)
 
 
@@ -156,6 +157,7 @@ INIT_TIMEOUT_S = Option("init_timeout_s", DURATION, 10.0, REAL_CLUSTERS)
 WRITE_BACK_S = Option("write_back_s", DURATION, math.inf, THIRD_PARTY_PROCESSES)
 COUNT_SYNCS = Option("count_syncs", BOOLEAN, default=False, scope=THIRD_PARTY_PROCESSES)
 TRACE_FILES = Option("trace_files", BOOLEAN, default=False, scope=THIRD_PARTY_PROCESSES)
+BREAKPOINTS: Option[str | None] = Option("breakpoints", DIRECTORY, None, THIRD_PARTY_PROCESSES)
 HALF_OPEN = Option("half_open", BOOLEAN, default=False, scope=PROTOCOL_OVER_TCP)
 BASE_IMAGE: Option[str | None] = Option("base_image", IMAGE_NAME, None, DOCKER)
 IMAGE: Option[str | None] = Option("image", IMAGE_NAME, None, THIRD_PARTY_IN_DOCKER)

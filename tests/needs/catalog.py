@@ -130,6 +130,11 @@ NEEDS = {
     "node": Need(("node",), ("nodejs",), own_path=True),
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
+    # A child of the test keeps root's permitted capabilities until it executes a program, so its tracer needs them.
+    "ptrace": Need(
+        privileged=True,
+        missing=lambda: "" if os.uname().machine == "x86_64" else "the processor is not x86-64",
+    ),
     "ssh": Need(("ssh", "ssh-keygen"), ("openssh-client",)),
     "sshd": Need(("sshd",), ("openssh-server",), includes=("ssh", "ps"), privileged=True, missing=_login),
     "strace": Need(("strace",), ("strace",)),

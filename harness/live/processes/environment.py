@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
 
@@ -20,6 +20,7 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import StdioChannel, TcpChannel
 from harness.live.members.member import Member, node_folder
 from harness.live.members.program import ProtocolProgram, secret_of
+from harness.live.processes.breakpoints import tracing
 from harness.live.processes.process import Binary, ProcessRunner, find_binary
 from harness.live.processes.tcp import LocalPorts
 from harness.live.processes.versions import builds_of, check_versions
@@ -28,7 +29,7 @@ from harness.live.settings import latency
 from harness.live.third_party.points import Points
 from harness.live.third_party.versions import check_directories
 from harness.planning.environment import Environment
-from harness.planning.run_options import HALF_OPEN, TRACE_FILES, WRITE_BACK_S
+from harness.planning.run_options import BREAKPOINTS, HALF_OPEN, TRACE_FILES, WRITE_BACK_S
 from harness.planning.subject import Subject
 from harness.planning.support import Support
 from nemeses.crash_points import PointPort
@@ -77,6 +78,8 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         sweep()
     points = Points() if support(subject).provides(subject, PointPort) else None
     builds = builds_of(spec, folder) if spec.bin is None else {}
+    cleanup = ExitStack()
+    await_tracer = cleanup.enter_context(tracing(BREAKPOINTS.of(spec)))
     reaper = Reaper()
     proxies = (
         LinkProxies(spec.node_names(), streams, half_open=HALF_OPEN.of(spec))
@@ -87,7 +90,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
 
     def member(name: str) -> Member:
         home = node_folder(folder, name)
-        process = partial(ProcessRunner, name, home, reaper=reaper, points=points)
+        process = partial(ProcessRunner, name, home, reaper=reaper, points=points, await_tracer=await_tracer)
         if spec.bin is not None:
             clock = clock_for(spec, home / "clock") if fake_clock else None
             disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
@@ -113,6 +116,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         if proxies is not None:
             proxies.close()
         reaper.close()
+        cleanup.close()
         signing_keys.delete_private(folder)
 
 

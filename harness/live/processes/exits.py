@@ -34,6 +34,6 @@ def exit_descriptor(pid: int) -> int:
 
 
 def has_succeeded(child: int) -> bool:
-    """Return whether a child process has exited with status 0."""
-    ended = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT | os.WNOHANG)
+    """Return whether a child process that has exited did so with status 0. This waits for its tracer to see it."""
+    ended = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
     return ended is not None and ended.si_code == os.CLD_EXITED and ended.si_status == 0

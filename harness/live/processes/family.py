@@ -21,7 +21,8 @@ Process = tuple[int, int]
 """a pid, and the inode of its directory in /proc, which tells it from a later process with that pid"""
 DEAD = ("", "Z", "X")
 """the states of a process that has exited"""
-HELD = ("T", "t", "D")
+TRACED = "t"
+HELD = ("T", TRACED, "D")
 """The states in which a process that has got SIGSTOP runs no further. One that waits in the kernel, as for a child
 that it has started with vfork, stops when that wait ends."""
 ROUNDS_MAX = 100
@@ -43,19 +44,24 @@ def send(pids: Iterable[int], number: int) -> None:
 
 def living(pids: Iterable[int]) -> list[int]:
     """Return those that still have a thread. The first thread of a process may end before the others."""
-    return [pid for pid in pids if state(pid) not in DEAD or _thread_count(pid) > 1]
+    return [pid for pid in pids if state(pid) not in DEAD or len(_threads(pid)) > 1]
 
 
-def _thread_count(pid: int) -> int:
+def _threads(pid: int) -> list[int]:
     try:
-        return len(os.listdir(f"/proc/{pid}/task"))  # noqa: PTH208
+        return list(map(int, os.listdir(f"/proc/{pid}/task")))  # noqa: PTH208
     except OSError:
-        return 0
+        return []
 
 
 def are_held(pids: Iterable[int]) -> bool:
     """Return whether none of these processes can run, if they have all got SIGSTOP."""
-    return all(state(pid) in (*HELD, *DEAD) for pid in pids)
+    return all(state(thread) in (*HELD, *DEAD) for pid in pids for thread in _telling_threads(pid))
+
+
+def _telling_threads(pid: int) -> list[int]:
+    """Return the threads whose states show a stop. A tracer gets SIGSTOP first, while the other threads run on."""
+    return _threads(pid) if state(pid) == TRACED else [pid]
 
 
 class NodeProcesses:

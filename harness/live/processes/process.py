@@ -125,6 +125,7 @@ class ProcessRunner(LocalRunner):
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
     ``points`` intercepts its system calls, and otherwise ``traces_files`` records each file that it reads.
+    ``await_tracer`` gives its programs breakpoints (breakpoints.py).
     """
 
     writes_log = True
@@ -142,6 +143,7 @@ class ProcessRunner(LocalRunner):
         disk: Lossy | None = None,
         points: Points | None = None,
         traces_files: bool = False,
+        await_tracer: Callable[[], None] | None = None,
     ) -> None:
         super().__init__(name, folder, program, fake_clock)
         self._reaper = reaper
@@ -150,6 +152,7 @@ class ProcessRunner(LocalRunner):
         self._disk = disk
         self._points = points
         self._traces_files = traces_files
+        self._await_tracer = await_tracer
         self._start: Start | None = None
         """the latest start in the footprint; None for Splitbrain's own host"""
         self._data = folder / "data"
@@ -295,6 +298,8 @@ class ProcessRunner(LocalRunner):
 
     def _join_node(self, watch: Callable[[], None] | None) -> None:
         _set_mark(self._mark)
+        if self._await_tracer is not None:
+            self._await_tracer()
         if watch is not None:
             watch()
 

@@ -40,6 +40,7 @@ VALUES = {
     "count_syncs": True,
     "half_open": True,
     "trace_files": True,
+    "breakpoints": "lines",
     "base_image": "debian",
     "image": "redis",
     "links": "gateway",
@@ -74,10 +75,13 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         ({}, SIMULATED),
         ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
         ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
-        ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}),
+        (
+            {"env": "process", "system": "redis"},
+            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "breakpoints"},
+        ),
         (
             {"env": "vm", "system": "redis"},
-            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files"}
+            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "breakpoints"}
             | {"guest_variables", "guest_memory_mb", "guest_seed", "link_faults"},
         ),
         (

@@ -1,0 +1,42 @@
+"""Which lines of a compiled language count as changed."""
+
+import pytest
+
+from harness.gating.real.source_lines import changed_lines, language_of
+
+BEFORE = """\
+int store(int value) {
+    if (value) {
+        write(value);
+        sync();
+    }
+    return 0;
+}
+
+int unused(void) {
+    return 1;
+}
+"""
+
+
+@pytest.mark.parametrize("name", ["a.c", "a.cpp", "a.go", "a.rs"])
+@pytest.mark.parametrize(
+    ("old", "new", "lines"),
+    [
+        ("sync();", "abort();", [4]),
+        ("sync();", "sync(); // why\n/* and\nhow */", []),
+        ("sync();", 'sync();\nlog("// text");', [5]),
+        ("        sync", "\tsync", []),
+        ("\n", "\r\n", []),
+        ("    }\n", "    } else {\n        fail();\n    }\n", [6]),
+        ("        write(value);\n", "", [3]),
+        ("        sync();\n", "", [3]),
+        ("int unused(void) {\n    return 1;\n}\n", "", []),
+    ],
+)
+def test_only_code_counts(name, old, new, lines):
+    assert changed_lines(language_of(name), BEFORE.encode(), BEFORE.replace(old, new).encode()) == lines
+
+
+def test_a_new_file_may_have_any_bytes():
+    assert changed_lines(language_of("a.c"), b"", b"// \xff\x0c\nint a = '\xfe';") == [2]
