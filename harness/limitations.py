@@ -60,6 +60,7 @@ class Kind(StrEnum):
     UNKNOWN_RUNS = "unknown-runs"
     STARVED = "starved"
     FAULTS_INEFFECTIVE = "faults-ineffective"
+    FAULTS_SHORT = "faults-short"
     FAULTS_UNCREDITED = "faults-uncredited"
     CHECKER_WARNING = "checker-warning"
     CHECKER_REMARK = "checker-remark"
@@ -129,10 +130,11 @@ RULES = {
     Kind.STARVED: Rule(Effect.WARNING, "A run lacked CPU time.", needs_review=False),
     Kind.FAULTS_INEFFECTIVE: Rule(
         Effect.WARNING,
-        "Faults were late, too short or not felt, or missed their target.",
+        "Faults were late or not felt, or missed their target.",
         is_routine=True,
         needs_review=False,
     ),
+    Kind.FAULTS_SHORT: Rule(Effect.WARNING, "No fault lasted long enough to check availability during it."),
     Kind.FAULTS_UNCREDITED: Rule(Effect.WARNING, "An expected failure was not shown to need its faults."),
     Kind.CHECKER_WARNING: Rule(
         Effect.WARNING, "A checker found that runs tested little.", needs_review=False

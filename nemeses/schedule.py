@@ -173,7 +173,7 @@ def _variants(
     elif aimed.others:
         shapes = []
     else:
-        shapes = _drawable(family, nodes, led=succession, tolerates=tolerates)
+        shapes = drawable(family, nodes, led=succession, tolerates=tolerates)
     if aimed.length_ms and shapes:
         shapes = [one for one in shapes if one.series is single or family.liars]
         if not shapes:
@@ -260,7 +260,8 @@ def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:
     return shape
 
 
-def _drawable(family: Family, nodes: int, *, led: bool, tolerates: Collection[str]) -> list[Shape]:
+def drawable(family: Family, nodes: int, *, led: bool, tolerates: Collection[str]) -> list[Shape]:
+    """Return the variants that a bare fault type stands for. Raises ValueError if there are none."""
     shapes = [
         s
         for s in family.shapes

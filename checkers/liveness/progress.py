@@ -6,6 +6,7 @@ The trace is read only if some requests failed for long.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -35,6 +36,7 @@ from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
 from checkers.liveness.pace import Window
 from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
 from checkers.liveness.recovery import Recovering, Recovery
+from checkers.liveness.required_service import longest_with_quorum
 from checkers.liveness.service import Streak, is_served
 from checkers.liveness.streaks import Streaks
 from checkers.liveness.timeline import Timeline
@@ -223,7 +225,7 @@ class Progress(Running):
         found = self._slow_recoveries()
         if not (found or streaks or demand) and self._last_served >= faults.calm:
             return self._valid(faults, coverage)
-        health = self._health(faults)
+        health = self._health(faults, self.options, self._trace)
         rule = Rule(self.options, self._allowance, health, faults)
         found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health, faults)
         if found:
@@ -242,13 +244,19 @@ class Progress(Running):
 
     def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:
         """Return a valid result, with a note if all faults were too short for an outage during them to count."""
-        longest = faults.longest(self._end)
-        if self._main is None or not 0 < longest <= self._allowance:
+        if self._main is None or not faults.changes:
+            return Result("valid", self.name, coverage=coverage)
+        # The trace is too costly to read for this, so no node is taken for a leader.
+        health = self._health(faults, {**self.options, "leader": ""}, ())
+        needs = [groups.split() for groups in self.options.get("needs") or ()]
+        longest = longest_with_quorum(faults, health, [(), *needs], self._end)
+        coverage["longest_with_quorum_ms"] = longest // MS
+        if not 0 < longest <= self._allowance:
             return Result("valid", self.name, coverage=coverage)
         why = (
-            "service during faults was not tested, because no fault outlasted the recovery limit of "
-            f"{seconds(self._allowance)} (longest: {seconds(longest)}). For longer faults, increase `interval` and "
-            "`time_limit`"
+            "service during faults was not tested, because no fault that left a quorum outlasted the recovery limit "
+            f"of {seconds(self._allowance)} (longest: {seconds(longest)}). Give a fault a duration, as in "
+            f"`kill:one:{math.ceil(self._allowance / SECOND) + 2}s`"
         )
         return Result("valid", self.name, why=why, coverage=coverage, reason=SHORT_FAULTS)
 
@@ -264,12 +272,12 @@ class Progress(Running):
                 what = f"{streak.kind} failed until the end, but too rarely to prove an outage"
                 yield Tolerated("unserved", len(late), what, example="raise `rate` or `time_limit` to decide")
 
-    def _health(self, faults: Timeline) -> Health:
-        health = Health(self.options, self._allowance // STEPS)
+    def _health(self, faults: Timeline, options: Mapping[str, Any], trace: Iterable[TraceEvent]) -> Health:
+        health = Health(options, self._allowance // STEPS)
         health.founders = health.founders or faults.targets.union(node or "" for node in self._asked)
         if None in self._asked:
             health.founders |= {""}  # stands for the node of a request that names none
-        for event in self._trace:
+        for event in trace:
             if event.kind in KINDS:
                 health.observe(event)
         return health

@@ -49,11 +49,14 @@ class Timeline:
         active = (f for f in (*near, *self.permanent) if overlaps(f, first, last))
         return sorted(active, key=lambda f: f.number)
 
-    def longest(self, end: int) -> int:
-        """Return the longest time before ``end`` throughout which some fault was active."""
+    def spans(self, end: int) -> list[tuple[int, int]]:
+        """Return the intervals before ``end`` throughout which some fault was active."""
         faults = (*self._healed, *self.permanent)
-        spans = joined((f.since, end if f.stop is None else min(end, f.until)) for f in faults)
-        return max([0, *(until - begin for begin, until in spans)])
+        return joined((f.since, end if f.stop is None else min(end, f.until)) for f in faults)
+
+    def longest(self, end: int) -> int:
+        """Return the length of the longest of the ``spans``."""
+        return max([0, *(until - begin for begin, until in self.spans(end))])
 
     def last_heal(self, time: int) -> int:
         """Return when a fault was last healed, up to ``time``; 0 if none was."""

@@ -22,6 +22,7 @@ from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.fields import (
     CAMPAIGN,
     EXPECTED_FAILURE,
+    EXPECTED_UNDER_FAULTS,
     Fields,
     resolve_with_system,
     with_lists,
@@ -381,7 +382,8 @@ def _resolved(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, Sys
         under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
         return spec, None
-    entry = CAMPAIGN if expect == "valid" or has_faults(spec) else EXPECTED_FAILURE
+    expected = EXPECTED_UNDER_FAULTS if has_faults(spec) else EXPECTED_FAILURE
+    entry = CAMPAIGN if expect == "valid" else expected
     with as_usage_error(UsageError, f"{source}: "):
         return resolve_with_system(fields, entry)
 
@@ -453,6 +455,7 @@ def digest(planned: Sequence[Planned]) -> str:
     content: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
     for run in content:
         del run["setting"], run["rows"], run["recipe"]  # labels, which do not change a run
+        del run["spec"]["long_fault"]  # campaigns that began before it was a default can be continued
         run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
         if run["spec"]["heal"] == "all":
             del run["spec"]["heal"]

@@ -10,11 +10,12 @@ from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.journal_entry import CONTROL, Entry, by_workload
 from harness.campaigns.workload_totals import WorkloadTotals, overall
 from harness.limitations import Effect, Kind, Limitation, having
-from nemeses.phrases import count
+from nemeses.phrases import count, listing
 
 TOLERATED_MAX = 8
 """how many kinds of tolerated things a summary describes in full"""
-LONGER_FAULTS = "give one a length, as in `kill:one:30s`, or raise `interval` and `time_limit`"
+LONGER_FAULTS = "give one a length, as in `kill:one:30s`"
+"""the remedy for runs that were stored before 0.9.0"""
 
 
 def limitations(entries: Sequence[Entry], tried: Tried | None = None) -> list[Limitation]:
@@ -25,7 +26,7 @@ def limitations(entries: Sequence[Entry], tried: Tried | None = None) -> list[Li
     if tried is None:
         total = overall(by_workload(entries))
         return [
-            *_short_faults(total),
+            *_short_faults(entries),
             *_uncredited(entries),
             *_of_runs(entries),
             *_unchecked(total, entries),
@@ -69,11 +70,24 @@ def _of_hunt(tried: Tried) -> Iterator[Limitation]:
         yield Limitation(Kind.UNKNOWN_RUNS, f"{runs} unknown, such as: {commonest.why}")
 
 
-def _short_faults(total: WorkloadTotals) -> Iterator[Limitation]:
-    """A hunt is not asked, because it mixes short and long faults on purpose."""
-    if total.short_faults:
-        subject = f"in {count(total.short_faults, 'run')}, every fault was too short to check availability during it"
-        yield Limitation(Kind.FAULTS_INEFFECTIVE, subject, LONGER_FAULTS)
+def _short_faults(entries: Sequence[Entry]) -> Iterator[Limitation]:
+    """Warn of the cells in which no seed checked availability during a fault, once for each setting that helps.
+
+    A hunt is not asked, because it mixes short and long faults on purpose.
+    """
+    checked = {entry.cell for entry in entries if entry.scope.long_fault}
+    by_field: dict[str, list[Entry]] = {}
+    for entry in entries:
+        if entry.expect == "valid" and entry.scope.short_faults and entry.cell not in checked:
+            by_field.setdefault(entry.longer_faults.field if entry.longer_faults else "", []).append(entry)
+    for runs in by_field.values():
+        systems = list(dict.fromkeys(run.system for run in runs))
+        has_others = any(entry.system not in systems for entry in entries)
+        where = count(len(runs), "run") + (f" of {listing(systems, 3)}" if has_others else "")
+        remedies = (run.longer_faults for run in runs if run.longer_faults)
+        remedy = max(remedies, key=lambda one: one.seconds, default=LONGER_FAULTS)
+        subject = f"in {where}, every fault was too short to check availability during it"
+        yield Limitation(Kind.FAULTS_SHORT, subject, str(remedy))
 
 
 def _uncredited(entries: Sequence[Entry]) -> Iterator[Limitation]:

@@ -38,6 +38,7 @@ from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
+from harness.planning import long_fault
 from harness.planning.plan import looked_up
 from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
@@ -144,6 +145,8 @@ def make(job: Job, folder: Path) -> Entry:
     elif entry.verdict == "unknown":
         entry.undecided = next((r.checker for r in outcome.results if r.verdict == "unknown"), "")
     entry.scope = Scope.of(outcome.results)
+    if entry.scope.short_faults:
+        entry.longer_faults = long_fault.remedy(looked_up(spec))
     figures = outcome.summary
     entry.operations = int(figures.get("operations", 0))
     entry.ok = int(figures.get("ok", 0))

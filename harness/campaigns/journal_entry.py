@@ -14,6 +14,7 @@ from harness.campaigns.workload_totals import Scope, WorkloadTotals
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
+from harness.planning.long_fault import Remedy
 from harness.running.resource_use import Use
 from nemeses.phrases import count
 from splitbrain_loader.renamed import RenamedKeywords
@@ -126,6 +127,8 @@ class Entry(msgspec.Struct, kw_only=True):
     """for each assertion inside the nodes that should hold at least once, whether it did"""
     scope: Scope = msgspec.field(default_factory=Scope)
     """the guarantees that held, and what the checkers tolerated or could not check"""
+    longer_faults: Remedy | None = None
+    """the setting that would give the run a long fault, if all its faults were too short to check availability"""
     elapsed_s: float = 0.0
     use: Use | None = None
     """the CPU time and memory of a run on a real cluster"""

@@ -19,6 +19,8 @@ class Scope(msgspec.Struct, omit_defaults=True):
     not_checked: list[str] = []
     short_faults: bool = False
     """whether all faults were too short to test service during them"""
+    long_fault: bool = False
+    """whether some fault was long enough for that. Neither holds if no fault left a quorum"""
 
     @classmethod
     def of(cls, results: Sequence[Result]) -> Scope:
@@ -29,7 +31,13 @@ class Scope(msgspec.Struct, omit_defaults=True):
             [result.checker for result in results if result.reason != NOT_CHECKED],
             [result.checker for result in results if result.reason == NOT_CHECKED],
             any(result.reason == SHORT_FAULTS for result in results),
+            any(map(_had_long_fault, results)),
         )
+
+
+def _had_long_fault(result: Result) -> bool:
+    longest_ms = result.coverage.get("longest_with_quorum_ms") if result.checker == "progress" else None
+    return bool(longest_ms) and result.reason != SHORT_FAULTS
 
 
 class ToleratedTotal(msgspec.Struct):
@@ -50,8 +58,6 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
     tolerated: list[ToleratedTotal] = []
     checked: list[str] = []
     not_checked: list[str] = []
-    short_faults: int = 0
-    """the number of runs whose faults were too short to test service during them"""
 
     @classmethod
     def of_run(cls, operations: int, ok: int, covered: Scope, *, is_valid: bool) -> WorkloadTotals:
@@ -64,7 +70,6 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
             tolerated=[ToleratedTotal(name, one) for name, some in covered.tolerated.items() for one in some],
             checked=covered.checked,
             not_checked=covered.not_checked,
-            short_faults=int(covered.short_faults),
         )
 
     def add(self, other: WorkloadTotals) -> None:
@@ -72,7 +77,6 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
         self.runs += other.runs
         self.operations += other.operations
         self.ok += other.ok
-        self.short_faults += other.short_faults
         self.guarantees = list(dict.fromkeys((*self.guarantees, *other.guarantees)))
         self.checked = list(dict.fromkeys((*self.checked, *other.checked)))
         self.not_checked = list(dict.fromkeys((*self.not_checked, *other.not_checked)))

@@ -64,6 +64,8 @@ class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
     """Drivers and Compose files get their own workload, pace and environment."""
     fits_long_fault: bool = True
     """``time_limit`` leaves room for a fault that outlasts the allowance, if the system's groups call for one."""
+    adds_long_fault: bool = False
+    """``long_fault`` is on if the lengths of the faults are left open."""
     fits_schedule: bool = True
     """``time_limit`` lasts until the last of the listed ``faults`` has ended."""
     implies_upgrade: bool = True
@@ -74,13 +76,15 @@ class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
     """The system's own ``defaults`` apply: its workload, its config, and its faults if the run mentions none."""
 
 
-TEST = EntryPoint(fits_recovery=True, system_defaults=True)
+TEST = EntryPoint(adds_long_fault=True, fits_recovery=True, system_defaults=True)
 """``splitbrain test``"""
 PYTHON = EntryPoint()
 """``splitbrain.run``, the Hypothesis strategies, and commands that need only a base for their own runs"""
 HUNT = EntryPoint(fits_workload=False, implies_upgrade=False)
 """a hunt, from the command line or Python. It chooses workloads and faults itself"""
-CAMPAIGN = EntryPoint(chooses_env=False, fits_long_fault=False)
+CAMPAIGN = EntryPoint(chooses_env=False, fits_long_fault=False, adds_long_fault=True)
+EXPECTED_UNDER_FAULTS = replace(CAMPAIGN, adds_long_fault=False)
+"""a campaign's runs with ``expect: invalid`` and faults. They look for a failure, and vouch for no availability"""
 EXPECTED_FAILURE = replace(CAMPAIGN, fits_workload=False)
 """a campaign's runs with ``expect: invalid`` and no faults. They expect the failure of an unfitting workload"""
 EXACT = EntryPoint(
@@ -127,6 +131,8 @@ def resolve_with_system(
         spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, spec.recovery_s))
     if entry.fits_schedule and has_open_length:
         spec.time_limit = max(spec.time_limit, schedule_s(spec.faults))
+    if entry.adds_long_fault and "long_fault" not in stated:
+        spec.long_fault = long_fault.is_optional(spec)
     return (with_upgrade(spec) if entry.implies_upgrade else spec), sut
 
 
@@ -146,6 +152,10 @@ def fields_of(spec: RunSpec) -> dict[str, object]:
         needed.update(functions.DEFAULTS)
     if is_compose(spec.system):
         needed.add("interval")
+    if long_fault.is_optional(spec):
+        needed.add("long_fault")
+    else:
+        spec = replace(spec, long_fault=False)  # it has no effect, as in a shrunk run
     defaults = msgspec.to_builtins(RunSpec())
     return {
         name: value
@@ -162,6 +172,8 @@ def command_of(spec: RunSpec, schedule: str | None = None) -> str:
         own.append(Argument("--schedule", schedule))
     if _needs_exact(spec):
         own.append(Argument("--exact"))
+    elif fields.get("long_fault"):
+        del fields["long_fault"]  # the command's default
     return command_line(["test"], [*arguments(fields), *own])
 
 

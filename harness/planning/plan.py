@@ -21,7 +21,7 @@ from harness.planning.functions import (
     workload_for,
 )
 from harness.planning.generated_faults import with_chosen_files, with_tolerated_drift
-from harness.planning.long_fault import long_fault
+from harness.planning.long_fault import after, long_fault
 from harness.planning.maintenance import is_maintenance, maintenance_faults, without_maintenance
 from harness.planning.node_settings import check_node_settings
 from harness.planning.options import check_options
@@ -392,7 +392,8 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     if spec.heal == "quorum":
         limit_ms = limit_ms * FAULTY_PERCENT // 100
     wanted = [aim(name, places) for name in nemesis]
-    last = long_fault(subject, wanted, streams.stream("long-fault")) if sut.groups else None
+    has_long_fault = sut.groups or spec.long_fault
+    last = long_fault(subject, wanted, streams.stream("long-fault")) if has_long_fault else None
     if last is not None:
         limit_ms = last.start_ms * 9 // 10  # the nodes of earlier faults must be back
     draw = partial(
@@ -415,9 +416,13 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
     schedule = _tolerated(subject, wanted, draw())
     drawn = chain([schedule], (_tolerated(subject, wanted, draw()) for _ in range(REDRAWS)))
-    schedule = next((one for one in drawn if all(any(map(a.covers, one.faults)) for a in wanted)), schedule)
+    complete = next((one for one in drawn if all(any(map(a.covers, one.faults)) for a in wanted)), None)
+    if complete is None and last is not None and not sut.groups:  # the long fault left too little time
+        without = msgspec.structs.replace(spec, long_fault=False)
+        return _planned_faults(msgspec.structs.replace(subject, spec=without), streams, swarm)
+    schedule = complete or schedule
     if last is not None:
-        schedule = Schedule(faults=[*schedule.faults, last])
+        schedule = Schedule(faults=after(schedule.faults, last))
     if spec.heal == "quorum":
         lying = liars if any(a.family.liars for a in wanted) else 0
         faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms, wanted)]

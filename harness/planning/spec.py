@@ -93,6 +93,10 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """Mean time in seconds between faults of the same type.
     It counts from start to start. None: about ``recovery_s``, or a second if that is not known.
     """
+    long_fault: bool = False
+    """End the run with a fault that is long enough to check availability, if no setting says how long faults last.
+    That fault takes at most half of ``time_limit``. Campaigns and ``splitbrain test`` turn this on.
+    """
     recovery_s: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S", hunt=True)] = None
     """Expected failover time in seconds. Fault durations and liveness timeouts scale with it.
     It is measured or declared; None if unknown.
@@ -188,7 +192,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return {
             name: value
             for name, value in fields.items()
-            if value or name not in (*VERSION_FIELDS, "setup", "checks_from")
+            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault")
         }
 
     def clients(self) -> int:

@@ -3,7 +3,7 @@
 # to run without Docker.
 name: protocols
 # A low rate and a long client timeout leave room for a busy machine.
-defaults: {env: docker, nodes: 3, time_limit: 18, interval: 3, rate: 20, op_timeout: 3, quiet: 3}
+defaults: {env: docker, nodes: 3, time_limit: 33, interval: 3, rate: 20, op_timeout: 3, quiet: 3}
 baseline: false
 keep: all
 table:
@@ -11,11 +11,12 @@ table:
   Clock skew: clock
   Crashes: kill
 runs:
-  # These variants wait for no event, such as an election, so every seed injects them.
+  # These variants wait for no event, such as an election, so every seed injects them. The last outlasts the time that
+  # each system gets to recover, so it checks that the other nodes keep serving.
   - name: raft
     defaults:
       system: raft
-      nemesis: &faults ["partition:majority", "partition:one-way", "clock:jump", "clock:drift", "kill:one", "kill:leader"]
+      nemesis: &faults ["partition:majority", "partition:one-way", "clock:jump", "clock:drift", "kill:leader", "kill:one:12s"]
   - name: gossip
     defaults: {system: gossip, workload: lww-register, nemesis: *faults}
   - name: bft

@@ -437,6 +437,9 @@ def test_an_outage_names_the_declaration_behind_it(failing_keys, faults, hint) -
         ([*fault("kill", ["n1"], 1000, 1900), *fault("kill", ["n1"], 2000, 2500)], 900, True),
         ([*fault("kill", ["n1"], 1000, 1900), *fault("pause", ["n1"], 1800, 2500)], 1500, False),
         (dies("n1", 7815), 2000, False),
+        (fault("kill", NODES, 1000, 1900), 900, False),  # no service could be required
+        (fault("pause", ["n0", "n1"], 1000, 1500), 500, False),
+        ([*fault("kill", NODES, 1000, 3000), *fault("kill", ["n1"], 4000, 4500)], 2000, True),
     ],
 )
 def test_a_result_says_if_no_fault_outlasted_the_allowance(faults, longest_ms, is_noted) -> None:

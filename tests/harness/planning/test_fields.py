@@ -50,6 +50,7 @@ SAMPLES: dict[str, dict[str, object]] = {
     "swarm": {"swarm": 2},
     "liars": {"liars": 2},
     "interval": {"interval": 0.1 + 0.2},
+    "long_fault": {"long_fault": True, "nemesis": ["kill"]},
     "recovery_s": {"recovery_s": 8.0, "nemesis": ["kill"]},
     "faults": {"faults": [KILL]},
     "heal": {"heal": "quorum"},
@@ -141,7 +142,7 @@ def at_each_entry_point(call: Call, monkeypatch: pytest.MonkeyPatch, **fields: o
 def test_the_entry_points_agree(call: Call, monkeypatch: pytest.MonkeyPatch, system: str) -> None:
     fields = {"system": system, "nemesis": "pause,kill", "time_limit": 3, "recovery_s": 2}
     command, python, campaign = at_each_entry_point(call, monkeypatch, **fields)
-    assert command == python == campaign
+    assert command == replace(python, long_fault=not python.groups) == campaign
 
 
 @pytest.mark.parametrize(
