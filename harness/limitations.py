@@ -70,6 +70,7 @@ class Kind(StrEnum):
     TOLERATED = "tolerated"
 
     NOTHING_TO_CHECK = "nothing-to-check"
+    LINES_UNMEASURED = "lines-unmeasured"
     UNREACHED = "unreached"
     INAPPLICABLE = "inapplicable"
 
@@ -154,6 +155,9 @@ RULES = {
     ),
     Kind.NOTHING_TO_CHECK: Rule(
         Effect.NOTE, "A checker of nodes or timing had nothing to check.", label="not checked in any run"
+    ),
+    Kind.LINES_UNMEASURED: Rule(
+        Effect.NOTE, "A gate could not see whether changed lines ran.", label="not measured"
     ),
     Kind.UNREACHED: Rule(Effect.NOTE, "No run had a workload, fault variant or setting.", label="not tested"),
     Kind.INAPPLICABLE: Rule(

@@ -9,7 +9,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
-from harness.limitations import WEAKLY, Limitation
+from harness.limitations import WEAKLY, Kind, Limitation
 
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
@@ -31,7 +31,7 @@ STATEMENTS = {
 """People read these. The questions name the answers in ``gate.json`` and in JUnit XML."""
 DIRECTORIES = {CORRECT: "correct", CHECKED: "hold", DEPLOYABLE: "deployed", SLOWER: "slower"}
 """where the questions about a protocol keep their runs"""
-Word = Literal["passed", "warning", "accepted", "not checked", "undecided", "failed"]
+Word = Literal["passed", "warning", "accepted", "not checked", "not measured", "undecided", "failed"]
 
 
 class Section(msgspec.Struct):
@@ -51,12 +51,19 @@ class Section(msgspec.Struct):
         return f"{self.protocol}: {self.statement}" if self.protocol else self.statement
 
     @property
+    def warns(self) -> bool:
+        answer = self.answer
+        return bool(answer.weak or answer.warnings or any(finding.warns for finding in answer.findings))
+
+    @property
     def word(self) -> Word:
         """The result of checking the statement."""
         answer = self.answer
         if answer.verdict != "valid":
             return "failed" if answer.verdict == "invalid" else "undecided"
-        if answer.weak or answer.warnings or any(finding.warns for finding in answer.findings):
+        if answer.skipped and any(one.kind is Kind.LINES_UNMEASURED for one in answer.limitations):
+            return "not measured"
+        if self.warns:
             return "warning"
         if answer.skipped:
             return "not checked"
@@ -127,7 +134,7 @@ class Decision(msgspec.Struct, kw_only=True):
     def word(self) -> Word:
         if self.verdict != "valid":
             return "failed" if self.verdict == "invalid" else "undecided"
-        return "warning" if any(section.word == "warning" for section in self.sections) else "passed"
+        return "warning" if any(section.warns for section in self.sections) else "passed"
 
     @property
     def headline(self) -> str:

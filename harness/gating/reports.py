@@ -29,6 +29,7 @@ MARKS = {
     "undecided": "❓",
     "warning": "⚠",
     "not checked": "○",
+    "not measured": "○",
 }
 TONES = {
     "passed": "valid",
@@ -37,6 +38,7 @@ TONES = {
     "undecided": "unknown",
     "warning": "warning",
     "not checked": "not-checked",
+    "not measured": "not-checked",
 }
 """the classes that give a result its colour and sign on the page"""
 

@@ -34,21 +34,25 @@ def answer(
     for edit in changed if required or risky is None else risky:
         missed = [span for span in edit.statements if (edit.file, span[0]) not in executed]
         if missed and edit.function != TOP_LEVEL:
-            lines = sorted({line for first, last in missed for line in range(first, last + 1)})
-            which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
-            findings.append(
-                Finding(
-                    text=f"No {run} executed the changed {which} in {edit.function}; review that code by hand.",
-                    level="failure" if required else "warning",
-                    places=joined(Place(edit.file, *span) for span in missed),
-                )
-            )
+            places = [Place(edit.file, *span) for span in missed]
+            findings.append(never_ran(places, edit.function, run, required=required))
     wanted = statements(changed)
     if not wanted:
         return Answer(summary="The change has only statements outside functions, which run on import.")
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
     return Answer(summary=summary, brief=summary, findings=findings)
+
+
+def never_ran(places: Sequence[Place], where: str, run: str, *, required: bool) -> Finding:
+    """Return the finding for changed lines in the function or file ``where`` that no ``run`` executed."""
+    lines = sorted({line for place in places for line in range(place.first, place.last + 1)})
+    which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
+    return Finding(
+        text=f"No {run} executed the changed {which} in {where}; review that code by hand.",
+        level="failure" if required else "warning",
+        places=joined(places),
+    )
 
 
 def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:

@@ -35,6 +35,7 @@ from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from harness.storage.provenance import own_files
+from nemeses.types.upgrade import NEW
 from splitbrain_io.console import say
 
 COSTS_SHARE, COSTS_BESIDE_SHARE = 0.2, 0.4
@@ -137,6 +138,8 @@ class RealQuestions:
         if not subject.builds:
             self._indented("a Compose stack runs only on this machine")
             return
+        if subject.watch.is_active:
+            subject.watch.give_up("compiled code is not observed on Dask workers", "omit --dask")
         beside_client = {Path(name).resolve() for name in own_files(subject.spec)}
         modules = subject.evidence.by_client - beside_client if subject.evidence else set()
         self._copies = closing.enter_context(self.remote.copies(modules, builds=subject.builds))
@@ -190,10 +193,27 @@ class RealQuestions:
         bench = Bench(subject, self._prepared(), runs, Attribution(subject, runs, accepted, self._indented))
         self.note(f"{subject.spec.name}: running both versions without faults")
         FirstRuns(bench, self.seed, self._indented).run()
+        self._watch_lines(bench)
         if is_stack(subject.spec):  # its images have been built by now
             self._until = time.monotonic() + subject.seconds
         runs.until = self._until + subject.floor.extra_s
         return bench
+
+    def _watch_lines(self, bench: Bench) -> None:
+        """Find the breakpoints for a compiled change, and try whether the nodes work with them."""
+        subject, began = self.subject, time.monotonic()
+        if subject.evidence is None or bench.has_failed:
+            return
+        subject.watch.prepare(subject.spec, subject.evidence.by_nodes[NEW], self.directory / "lines")
+        self._until += time.monotonic() - began  # like the builds, this is outside the budget
+        if subject.watch.is_active:
+            spec = replace(
+                costs.cost_run(bench.prepared.space, self.seed, counts_syncs=False), time_limit=1.0
+            )
+            [run] = bench.runs.execute({"traced": subject.marked(spec)})
+            if not run.is_valid:
+                bench.runs.ended.remove(run)
+                subject.watch.give_up("a run did not pass while its nodes were traced")
 
     def _find_workloads(self) -> Prepared:
         """Prepare on the base, so that a workload which the change breaks is not left out as unsupported.

@@ -11,6 +11,7 @@ from harness.gating.floor import FAULT_RUNS, Floor
 from harness.gating.real.builds import Build, Order
 from harness.gating.real.evidence import Evidence
 from harness.gating.real.marks import Marks
+from harness.gating.real.watch import Watch
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
@@ -50,6 +51,8 @@ class Subject:
     """the new version with the ``marks``, if there are any"""
     unmeasured: Sequence[str] = ()
     """the changed files in which executed lines are not measured"""
+    watch: Watch = field(default_factory=Watch)
+    """observes the changed lines of compiled programs"""
     is_runtime: bool = False
     """whether the change is to Splitbrain's own host for protocols"""
     evidence: Evidence | None = None
@@ -80,10 +83,11 @@ class Subject:
         return self.floor.budget_s
 
     def marked(self, run: RunSpec) -> RunSpec:
-        return replace(run, version=self.marked_version or self.spec.version)
+        """Return a run that shows which changed lines it executes."""
+        return self.watch.added_to(replace(run, version=self.marked_version or self.spec.version))
 
     def unmarked(self, run: RunSpec) -> RunSpec:
-        return replace(run, version=self.spec.version)
+        return self.watch.removed_from(replace(run, version=self.spec.version))
 
     def on_change(self, run: RunSpec) -> RunSpec:
         """Return a run for the new version alone. Its nodes restart where they would have changed their version."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import groupby
+from operator import itemgetter
 from pathlib import Path
 
 from harness.campaigns.hunt_coverage import Tried
@@ -11,17 +13,23 @@ from harness.gating.answers import Answer, Finding, Place
 from harness.gating.real.evidence import Evidence
 from harness.gating.real.runs import Run
 from harness.gating.real.subject import Subject
+from harness.gating.real.watch import Observed, Obstacle
+from harness.gating.summary import sentence
 from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having
 from harness.planning.upgrades import is_upgrade
-from nemeses.phrases import listing
+from nemeses.phrases import count, listing
 
 FILES_MAX = 3
+OTHER_CODE = Obstacle(
+    "only Python functions outside Compose, and local programs in Go, C, C++ or Rust, are observed"
+)
+NO_INSTRUCTIONS = Obstacle("the changed lines have no instructions of their own")
 
 
 def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path, *, required: bool) -> Answer:
     """``directory`` has the ``runs``. If the changed lines are ``required``, one that never ran fails the change."""
     if subject.marked_version and all(run.spec.version != subject.marked_version for run in runs):
-        found = Answer(summary="The gate ended before it measured which changed lines ran.")
+        found = Answer(summary="The gate ended before it measured which changed lines ran.", skipped=True)
     else:
         found = _of_lines(subject, directory, required=required)
     workloads = ", ".join(name for name, runs in tried.workloads.items() if runs) or "none"
@@ -29,11 +37,12 @@ def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path,
     types = ", ".join(dict.fromkeys(name.partition(":")[0] for name in effective)) or "none"
     variants = f"{len(effective)} of {len(tried.shapes)} variants"
     found.brief = found.summary
-    found.summary = f"Workloads: {workloads}. Faults: {types} ({variants}). {found.summary}"
+    found.summary += f" Workloads: {workloads}. Faults: {types} ({variants})."
     found.limitations += having(tried.limitations, Effect.WEAK)
     found.limitations += _untried(tried)
     found.limitations += (one for one in tried.limitations if one.kind is Kind.INAPPLICABLE)
     found.limitations += _unread(subject)
+    found.skipped = found.skipped and not found.weak  # the row must say why the pass is weak
     return found
 
 
@@ -63,26 +72,48 @@ def _unread(subject: Subject) -> Iterator[Limitation]:
 
 
 def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
-    marks = subject.marks
-    found = Answer(summary="Which changed lines ran was not measured.")
+    """Say which changed lines ran, which never ran, and which were not measured."""
+    marks, compiled = subject.marks, subject.watch.observed()
+    executed = marks.executed(directory)
+    is_measured = bool(marks.sources or compiled.ran or compiled.never_ran)
+    found = Answer(
+        summary="" if is_measured else "Which changed lines ran was not measured.", skipped=not is_measured
+    )
     if marks.sources:
-        executed = marks.executed(directory)
         found = untested.answer(marks.edits, executed, required=required, run="run")
-        if not executed:
-            remedy = "review the change by hand, or test it with a workload"
-            found.limitations.append(
-                Limitation(Kind.NOT_EXERCISED, "no node executed a changed statement", remedy)
-            )
-        if subject.unmeasured:
-            found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
-    elif required:
-        lack = (
-            "the gate cannot tell whether the changed lines ran, because it sees that only in Python functions "
-            "outside Compose"
-        )
-        remedy = f"run it without {REQUIRE_TESTED}, and review the change by hand"
-        found.limitations.append(Limitation(Kind.LINES_UNKNOWN, lack, remedy))
+    if compiled.ran or compiled.never_ran:
+        assert subject.evidence is not None
+        _add_compiled(found, compiled, subject.evidence.root, required=required)
+    if is_measured and not (executed or compiled.ran):
+        lack = "no node was seen to execute a changed statement"
+        remedy = "review the change by hand, or test it with a workload"
+        found.limitations.append(Limitation(Kind.NOT_EXERCISED, lack, remedy))
+    if is_measured and subject.unmeasured:
+        found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
+    if compiled.obstacles or not is_measured:
+        why = next(iter(compiled.obstacles), NO_INSTRUCTIONS if compiled.unmeasured else OTHER_CODE)
+        _add_obstacle(found, why, required=required)
     return found
+
+
+def _add_compiled(answer: Answer, compiled: Observed, root: Path, *, required: bool) -> None:
+    for name, lines in groupby(sorted(compiled.never_ran), itemgetter(0)):
+        places = [Place(str(root / name), line, line) for _, line in lines]
+        answer.findings.append(untested.never_ran(places, name, "run", required=required))
+    measured = count(len(compiled.ran) + len(compiled.never_ran), "changed line")
+    others = f"; {len(compiled.unmeasured)} more could not be measured" if compiled.unmeasured else ""
+    executed = f"The runs executed {len(compiled.ran)} of {measured} of compiled code{others}."
+    answer.summary = f"{answer.summary} {executed}".lstrip()
+
+
+def _add_obstacle(answer: Answer, obstacle: Obstacle, *, required: bool) -> None:
+    note = Limitation(Kind.LINES_UNMEASURED, obstacle.reason, obstacle.remedy)
+    answer.limitations.append(note)
+    answer.summary += f" {sentence(note.text)}"
+    if required:
+        lack = f"the gate cannot tell whether the changed lines ran, because {obstacle.reason}"
+        remedy = obstacle.remedy or f"run it without {REQUIRE_TESTED}, and review the change by hand"
+        answer.limitations.append(Limitation(Kind.LINES_UNKNOWN, lack, remedy))
 
 
 def of_edited_tests(evidence: Evidence) -> Answer:

@@ -27,7 +27,9 @@ from harness.gating.real.builds import (
 from harness.gating.real.changed_files import ChangedFiles
 from harness.gating.real.evidence import UNIT_TEST, Evidence
 from harness.gating.real.marks import Marks
+from harness.gating.real.source_lines import changed_lines, language_of
 from harness.gating.real.subject import Choices, Subject
+from harness.gating.real.watch import Watch
 from harness.planning import compose_upgrades, versions
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
@@ -69,6 +71,7 @@ class TwoVersions:
         code = [name for name in self._files.changed if name not in own and not UNIT_TEST.search(name)]
         marks = Marks([edit for name in code for edit in self._edits(name) or ()])
         marked = self._marked(builder, marks)
+        compiled = self._compiled_lines(code)
         borrowed = [name for name, file in lent.items() if file == self._new[name]]
         builds = {OLD: [old], NEW: [new, marked] if marked else [new]}
         is_same_image = old.image and id_of_image(old.image) == id_of_image(new.image)
@@ -78,7 +81,8 @@ class TwoVersions:
             choices,
             marks,
             marked.version if marked else None,
-            unmeasured=[name for name in code if self._edits(name) is None],
+            unmeasured=[name for name in code if self._edits(name) is None and name not in compiled],
+            watch=Watch(compiled, new),
             evidence=Evidence(
                 self._change.root, self._files, builds, command, borrowed, own, builder.makes_image
             ),
@@ -195,6 +199,15 @@ class TwoVersions:
         """Return the paths in the repository of those of these files that belong to it."""
         paths = {Path(file).resolve() for file in files}
         return [name for name, path in self._new.items() if path in paths]
+
+    def _compiled_lines(self, names: Iterable[str]) -> dict[str, list[int]]:
+        """Return the changed lines of those files whose language has line tables."""
+        found = {}
+        for name in names:
+            file = self._change.root / name
+            if (language := language_of(name)) and file.is_file():
+                found[name] = changed_lines(language, self._change.before(file), file.read_bytes())
+        return found
 
     def _edits(self, name: str) -> list[Edit] | None:
         """Return the edits to a Python file; None for any other."""

@@ -86,10 +86,10 @@ class Observer:
 
     @contextmanager
     def started(self, command="exec ./main"):
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+        options = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0, "cwd": self._directory}
         with (
             tracing(self.option) as trace,
-            subprocess.Popen(["sh", "-c", command], cwd=self._directory, preexec_fn=trace, **pipes) as node,
+            subprocess.Popen(["sh", "-c", command], preexec_fn=trace, **options) as node,  # noqa: PLW1509
         ):
             yield node
 
