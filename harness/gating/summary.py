@@ -207,6 +207,8 @@ def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
         yield f"Fix it, or {intent}, add this line to {acceptance.FILE}", line
     elif _awaits_acceptance(finding):
         yield f"If the base has it too, add this line to {acceptance.FILE}", line
+    elif finding.warns and line:
+        yield f"Undo that, or if it is intended, add this line to {acceptance.FILE}", line
 
 
 def _awaits_acceptance(finding: Finding) -> bool:

@@ -43,7 +43,7 @@ from harness.live.third_party.points import Points
 from harness.live.third_party.versioned_program import unused_sources
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
-from harness.planning.run_options import REPLY_PATTERN
+from harness.planning.run_options import REPLY_PATTERN, TRACE_WRITES
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject, fair_damage
 from harness.planning.upgrades import version_names
@@ -170,6 +170,7 @@ class LiveCluster(LiveRuntime):
         self._points = points or Points()
         self._points.role = self.role
         self._points.sees_locks = subject.may_use(LockPointPort)
+        self._points.traces_writes = TRACE_WRITES.of(subject.spec)
         self._operators = operators
         for operator in operators:
             operator.cluster = self

@@ -11,6 +11,7 @@ import msgspec
 from harness.errors import UserCodeError, nearest, one_line
 from harness.planning.promises import applicable
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import TRACE_WRITES
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.systems.port import Adapter, blame
@@ -125,6 +126,8 @@ class Subject(msgspec.Struct, kw_only=True):
 
     def may_use(self, interface: Interface) -> bool:
         """Return whether a fault of this run may act through an interface (nemeses/port.py)."""
+        if interface is PointPort and TRACE_WRITES.of(self.spec) and self.sut.protocol is None:
+            return True  # the interceptor writes that record
         if self.interfaces is not None:
             return interface in self.interfaces
         if self.families is None:

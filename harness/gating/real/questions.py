@@ -16,7 +16,7 @@ from harness.campaigns.dask_copies import Copies, CopyPool
 from harness.campaigns.side_by_side import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating import acceptance, skipped
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
 from harness.gating.real import costs, tested
 from harness.gating.real.attribution import Attribution
@@ -26,6 +26,7 @@ from harness.gating.real.deployment import Deployments
 from harness.gating.real.first_runs import FirstRuns
 from harness.gating.real.runs import CLUSTERS_MAX, PAIR, Runs, Workers
 from harness.gating.real.subject import HUNT_SHARE, Subject
+from harness.gating.real.syncs import SyncComparison
 from harness.gating.shipment import Remote
 from harness.hunting import load
 from harness.hunting.first_runs import telling
@@ -60,6 +61,7 @@ class RealQuestions:
         self._seconds: dict[str, float] = {}
         self._limitations: list[Limitation] = []
         self._copies: Copies | None = None
+        self._about_syncs: list[Finding] = []
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
         """Return the answers. Raises UsageError if the base cannot be run."""
@@ -77,6 +79,7 @@ class RealQuestions:
         bench.observe([*bench.runs.ended, *hunt.runs])
         answers = {CORRECT: hunt.answer()}
         answers[CORRECT].limitations += self._limitations
+        answers[CORRECT].findings += self._about_syncs
         if subject.evidence and subject.evidence.of_test():
             answers[CHECKED] = tested.of_edited_tests(subject.evidence)
         if bench.base_failure:
@@ -92,7 +95,7 @@ class RealQuestions:
     def _beside(
         self, hunt: RealHunt, bench: Bench, deployments: Deployments, tolerances: Mapping[str, float]
     ) -> Answer:
-        """Hunt while another thread asks about deployment and costs, and return the answer about costs."""
+        """Hunt while another thread asks about deployment, costs and syncs, and return the answer about costs."""
         runs = bench.runs
         at_once = max(PAIR, min(CLUSTERS_MAX, runs.machine.limit // 2))
         has_room = runs.machine.limit > at_once
@@ -110,6 +113,8 @@ class RealQuestions:
                     is_broken = self._stops(deployments.answer([]))
                     slower = skipped.after_failure() if is_broken else self._costs(bench, tolerances)
                     hunt.may_saturate = True
+                    if not (is_broken or self._stops(slower)):
+                        self._compare_syncs(bench)
                 if is_broken or self._stops(slower):
                     say(f"Found {'a failed upgrade' if is_broken else 'a slowdown'}.")
                     hunt.await_first_turn()
@@ -155,6 +160,12 @@ class RealQuestions:
         if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_new_failure):
             with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
                 deployments.run(inquiry, at_once)
+
+    def _compare_syncs(self, bench: Bench) -> None:
+        subject = self.subject
+        if subject.base and not (subject.is_runtime or bench.base_failure or bench.has_failed):
+            self.note(f"{subject.spec.name}: comparing the syncs of both versions")
+            self._about_syncs = SyncComparison(bench, self.seed).findings()
 
     def _stops(self, answer: Answer) -> bool:
         """Return whether an answer has a failure that no line accepts."""

@@ -1,10 +1,11 @@
 """Runs an unmodified program, and can hold one of its threads just before a file operation, a log line or a send.
 
-Its arguments are ``CONTROL_FD DATA_FOLDER locks|- COMMAND...``, and ``SCRIPT`` in points.py is its command.
+Its arguments are ``CONTROL_FD DATA_FOLDER FLAGS COMMAND...``, and ``SCRIPT`` in points.py is its command.
 
 A seccomp filter passes those system calls to this standalone script, which names each one: a *crash point*. It
 reports the point on the socket ``CONTROL_FD``. The thread waits for the answer, while the other threads run on.
-With ``locks``, the calls that lock and map files are points too. ``CACHE_CALLS`` are never points.
+With ``locks`` among the comma-separated ``FLAGS``, the calls that lock and map files are points too. ``CACHE_CALLS``
+are never points. With ``trace``, file_log.py records the file operations.
 
 A rename within the data folder has a second point, ``after rename PATH``. The kernel cannot hold a thread after a
 call, so while that point is reported, this script renames the file itself, and later gives the thread the result.
@@ -44,6 +45,8 @@ from splitbrain_io.log_lines import template
 TYPE_CHECKING = False  # to import ``typing`` would delay each start of a node
 if TYPE_CHECKING:
     from typing import NoReturn
+
+    from harness.live.faults.file_log import FileLog
 
 CALLS = (
     # name, number on x86-64, number on arm64, verb, position of the descriptor, position of the path
@@ -103,7 +106,11 @@ FLAGS_AT = {"open": 1, "openat": 2}
 """the position of the flags of calls that count only if they may create or truncate a file"""
 RENAMES = {"rename": ((None, 0), (None, 1)), "renameat": ((0, 1), (2, 3)), "renameat2": ((0, 1), (2, 3))}
 """the positions of the directory's descriptor and of the path, for the old name and for the new one"""
+TWO_PATHS = {**RENAMES, "link": RENAMES["rename"], "linkat": RENAMES["renameat"]}
+TRACED = frozenset(("write", "sync", "truncate", "allocate", "create", "link", "rename", "delete"))
 AFTER = "after "
+RWF_SYNCS = 2 | 4
+"""the flags RWF_DSYNC and RWF_SYNC of pwritev2(2)"""
 LOCK_COMMANDS = (6, 7, 37, 38)
 """the commands of fcntl(2) that take or release a lock: F_SETLK, F_SETLKW, F_OFD_SETLK and F_OFD_SETLKW"""
 MAP_ANONYMOUS = 0x20
@@ -388,6 +395,20 @@ class Namer:
         result = _libc.syscall(renameat2, AT_FDCWD, os.fsencode(old), AT_FDCWD, os.fsencode(new), flags)
         return ctypes.get_errno() if result else 0
 
+    def trace(self, log: FileLog, tid: int, number: int, arguments: list[int]) -> None:
+        """Add a call at a point to the log. Raises OSError, OverflowError."""
+        call, verb, fd_at, path_at = self._calls[number]
+        if path_at is not None:
+            places = TWO_PATHS.get(call) or [(fd_at, path_at)]
+            log.note(tid, verb, [os.path.realpath(_path_for_others(tid, arguments, *at)) for at in places])
+        elif call == "msync":
+            log.note(tid, verb, [_mapped_file(tid, arguments[0])])
+        elif fd_at is not None:
+            fd = _as_int(arguments[fd_at])
+            has_flag = call == "pwritev2" and bool(arguments[5] & RWF_SYNCS)
+            is_durable = verb == "write" and (has_flag or _syncs_writes(tid, fd))
+            log.note(tid, verb, [os.readlink(f"/proc/{tid}/fd/{fd}")], is_durable=is_durable)
+
     def _file(self, path: str) -> str:
         """Return the path within the data folder, with ``#`` for numbered and random words; "" if it is outside."""
         if not (path + "/").startswith(self._data):
@@ -406,6 +427,12 @@ def _path_for_others(tid: int, arguments: list[int], fd_at: int | None, path_at:
     path = os.fsdecode(_read(tid, arguments[path_at], PATH_BYTES).partition(b"\0")[0])
     fd = AT_FDCWD if fd_at is None else _as_int(arguments[fd_at])
     return os.path.join(f"/proc/{tid}/cwd" if fd == AT_FDCWD else f"/proc/{tid}/fd/{fd}", path)
+
+
+def _syncs_writes(tid: int, fd: int) -> bool:
+    """Return whether a file was opened with O_DSYNC, or with O_SYNC, which includes it."""
+    with open(f"/proc/{tid}/fdinfo/{fd}", "rb") as info:
+        return any(int(line.split()[1], 8) & os.O_DSYNC for line in info if line.startswith(b"flags:"))
 
 
 def _read(tid: int, address: int, size: int) -> bytes:
@@ -463,7 +490,10 @@ def _connection(tid: int, fd: int) -> str:
 class Supervisor:
     """Receives the program's system calls, and lets them continue when the harness says so."""
 
-    def __init__(self, listener: int, control: socket.socket, namer: Namer, data: str) -> None:
+    def __init__(
+        self, listener: int, control: socket.socket, namer: Namer, data: str, log: FileLog | None = None
+    ) -> None:
+        self._log = log
         self._data = data
         self._cache_calls = cache_calls_of(os.uname().machine)
         self._listener = listener
@@ -504,9 +534,13 @@ class Supervisor:
             return
         if number in self._cache_calls:
             pass_on(self._data, tid, number, arguments)
+            if self._log and self._cache_calls[number] != "fadvise64":
+                self._log.note_sync_of_all()
             release(self._listener, ident)
             return
         try:
+            if self._log:
+                self._trace(self._log, tid, number, arguments)
             point = "" if self._is_resting else self._namer.point(tid, number, arguments)
         except (OSError, OverflowError, struct.error):  # the call has bad arguments, or the thread has died
             point = ""
@@ -516,6 +550,11 @@ class Supervisor:
             self._report(ident, point)
         else:
             self._leave(ident, point)
+
+    def _trace(self, log: FileLog, tid: int, number: int, arguments: list[int]) -> None:
+        verb = self._namer.point(tid, number, arguments).partition(" ")[0]
+        if verb in TRACED:
+            self._namer.trace(log, tid, number, arguments)
 
     def _report(self, ident: int, point: str) -> None:
         self._waiting[ident] = point
@@ -572,18 +611,19 @@ def obstacle() -> str:
     return ""
 
 
-def main(control_fd: str, data: str, calls: str, *command: str) -> None:
+def main(control_fd: str, data: str, flags: str, *command: str) -> None:
     control = socket.socket(fileno=int(control_fd))
     control.set_inheritable(False)
     signal.pthread_sigmask(
         signal.SIG_SETMASK, signal.valid_signals()
     )  # the program may signal its whole group
     namer = Namer(data)
+    log = __import__("file_log").FileLog(data) if "trace" in flags.split(",") else None
     try:
-        listener, child = _spawn(list(command), locks=calls == "locks")
+        listener, child = _spawn(list(command), locks="locks" in flags.split(","))
     except OSError as e:
         sys.exit(f"error: cannot run {command[0]}: {e.strerror}")
-    supervisor = Supervisor(listener, control, namer, data)
+    supervisor = Supervisor(listener, control, namer, data, log)
     has_exited = supervisor.serve(child)
     os.kill(child, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])

@@ -40,6 +40,7 @@ VALUES = {
     "count_syncs": True,
     "half_open": True,
     "trace_files": True,
+    "trace_writes": True,
     "breakpoints": "lines",
     "base_image": "debian",
     "image": "redis",
@@ -77,11 +78,11 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
         (
             {"env": "process", "system": "redis"},
-            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "breakpoints"},
+            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "trace_writes", "breakpoints"},
         ),
         (
             {"env": "vm", "system": "redis"},
-            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "breakpoints"}
+            {*THIRD_PARTY, "write_back_s", "count_syncs", "trace_files", "trace_writes", "breakpoints"}
             | {"guest_variables", "guest_memory_mb", "guest_seed", "link_faults"},
         ),
         (

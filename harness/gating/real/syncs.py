@@ -1,0 +1,220 @@
+"""Finds the syncs that a change has removed, and aims power losses at the steps that lack them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from harness.errors import one_line
+from harness.gating.answers import Finding
+from harness.gating.real.bench import Bench
+from harness.gating.real.runs import Run, plain_run
+from harness.gating.real.sync_counts import FOLLOWERS, Pair, Step, counted, missing_syncs, operations_of
+from harness.hunting.first_pass import CALM_MS, CRASH_MS
+from harness.hunting.space import SearchSpace, runnable
+from harness.live.faults.file_log import START
+from harness.live.third_party import points
+from harness.planning.guest import natively
+from harness.planning.run_options import TRACE_WRITES
+from harness.planning.spec import RunSpec
+from nemeses.crash_points import CRASH_AT, HOLDS_MS, POWER_LOSS, RECOVERY, SERVICE
+from nemeses.fault import Fault
+from nemeses.phrases import count
+from nemeses.types import maintenance
+
+KEY = "sync:"
+"""begins the key of a finding, which ends with the name of the file or directory"""
+PAIRS, PAIRS_MAX = 5, 7
+"""how many pairs of runs must lack a sync, and how many are run if some do not reach its step"""
+PHASE_MS = 2_500
+"""how long the nodes work between two restarts, and how long a power loss waits for its point"""
+MAINTENANCE: dict[str, int | str] = {"pause_ms": 300, "workers": 1, "operation": maintenance.ALL}
+RESTARTS = ("restart", "kill")
+AIMS = 4
+"""the power losses in one run"""
+
+
+@dataclass
+class SyncComparison:
+    """Takes one pair of runs, unless a sync seems to be missing."""
+
+    bench: Bench
+    seed: int
+
+    def findings(self) -> list[Finding]:
+        """Return a warning for each file that lacks a sync. Failed runs go to the bench."""
+        space = self.bench.prepared.space
+        if not TRACE_WRITES.scope.includes(natively(space.base), space.system):
+            return [_not_compared("that needs a third-party program in the `process` environment")]
+        if why := points.missing():
+            return [_not_compared(why)]
+        pairs: list[Pair] = []
+        suspects: dict[Step, list[Pair]] = {}
+        for number in range(PAIRS_MAX):
+            base, change = self._pair(self.seed + number)
+            if not (base.entry and change.entry) or self.bench.has_failed:
+                return [_not_compared(base.why or change.why or "the change has already failed")]
+            pairs.append((counted(operations_of(base.directory)), counted(operations_of(change.directory))))
+            left = PAIRS_MAX - len(pairs)
+            suspects = {
+                step: seen for step, seen in missing_syncs(pairs).items() if len(seen) + left >= PAIRS
+            }
+            if all(len(seen) >= PAIRS for seen in suspects.values()):
+                break
+        found = [self._warning(step, suspects[step]) for step in _one_for_each_target(suspects)]
+        return found or [_compared(pairs)]
+
+    def _pair(self, seed: int) -> list[Run]:
+        bench, spec = self.bench, compared_run(self.bench.prepared.space, seed)
+        specs = {"syncs-base": bench.subject.on_base(spec), "syncs-change": bench.subject.on_change(spec)}
+        base, change = bench.runs.execute(specs)
+        if base.entry:  # else the system may not start under interception, which is no failure of the change
+            bench.compare(base, change)
+        return [base, change]
+
+    def _warning(self, step: Step, pairs: Sequence[Pair]) -> Finding:
+        losses = self._cut_power(_aims(step, pairs))
+        is_directory = any(step.target in base.directories for base, _ in pairs)
+        when = "a start" if step.point == START else f"the step `{step.point}`"
+        what = f"the {'directory' if is_directory else 'file'} `{step.target}`"
+        sentences = [f"A sync has vanished: the base syncs {what} after {when}, and the change omits that."]
+        if is_directory:
+            sentences.append(
+                "Splitbrain's disk, like ext4, cannot show the loss, but other file systems can."
+            )
+        elif not losses:
+            sentences.append("No power loss was injected at that step.")
+        elif not self.bench.has_failed:
+            sentences.append("Power losses just after that step showed no new failure.")
+        return Finding(
+            text=" ".join(sentences),
+            level="warning",
+            key=KEY + "_".join(step.target.split()),
+            details=[*_figures(step, pairs), f"Power was cut just after it {count(losses, 'time')}."],
+        )
+
+    def _cut_power(self, aims: Sequence[str]) -> int:
+        """Cut the power at these points, in service and in recovery, and return how often that happened."""
+        bench, space = self.bench, self.bench.prepared.space
+        if POWER_LOSS not in space.faults or bench.has_failed:
+            return 0
+        specs = {
+            f"syncs-{during}": bench.subject.on_change(aimed_run(space, self.seed, aims, during))
+            for during in (SERVICE, RECOVERY)
+        }
+        runs = bench.runs.execute({name: spec for name, spec in specs.items() if runnable(spec)})
+        for run in runs:
+            if run.entry:
+                bench.examine(run)
+        return sum(run.entry.bite["step"].effective for run in runs if run.entry and "step" in run.entry.bite)
+
+
+def compared_run(space: SearchSpace, seed: int) -> RunSpec:
+    """Return a run that records its file operations, with a graceful restart and a kill of all nodes."""
+    faults = []
+    start_ms = PHASE_MS
+    for family in RESTARTS:
+        if space.has(f"{family}:all"):
+            faults.append(_outage(family, start_ms))
+            start_ms += PHASE_MS
+    spec = _run(space, seed, faults, max(start_ms, 2 * PHASE_MS))
+    return replace(spec, options={**spec.options, TRACE_WRITES.name: True})
+
+
+def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -> RunSpec:
+    """Return a run that cuts the power at each point in turn. A recovery is that from a loss on all nodes."""
+    faults = []
+    for number in range(AIMS):
+        start_ms = CALM_MS + number * (PHASE_MS + CALM_MS)
+        parameters: dict[str, int | str] = {
+            "point": aims[number % len(aims)],
+            "during": during,
+            "nth": 1,
+            "hold_ms": HOLDS_MS[number % len(HOLDS_MS)],
+            "how": POWER_LOSS,
+            "down_ms": 0,
+        }
+        if during == RECOVERY:
+            faults.append(_outage(POWER_LOSS, start_ms))
+        faults.append(
+            Fault(
+                start_ms=start_ms,
+                stop_ms=start_ms + PHASE_MS,
+                family="step",
+                shape=CRASH_AT,
+                target="all",
+                parameters=parameters,
+                when_ready=during == SERVICE,
+            )
+        )
+    return _run(space, seed, faults, faults[-1].stop_ms + CALM_MS)
+
+
+def _outage(family: str, start_ms: int) -> Fault:
+    stop_ms = start_ms + CRASH_MS
+    return Fault(
+        start_ms=start_ms, stop_ms=stop_ms, family=family, shape="all", target="all", when_ready=True
+    )
+
+
+def _run(space: SearchSpace, seed: int, faults: list[Fault], length_ms: int) -> RunSpec:
+    """Return a run with these faults, and with maintenance throughout if the system has any."""
+    spec = replace(plain_run(space, seed, length_ms / 1000), time_limit=length_ms / 1000, nemesis=[])
+    if maintenance.NAME in space.faults:
+        upkeep = Fault(
+            start_ms=0,
+            stop_ms=length_ms,
+            family=maintenance.NAME,
+            shape="occasional",
+            target="all",
+            parameters=dict(MAINTENANCE),
+        )
+        faults = [upkeep, *faults]
+    checker = {"any_fault": True, **spec.options.get("checker", {})}
+    return natively(replace(spec, faults=faults, options={**spec.options, "checker": checker}))
+
+
+def _one_for_each_target(suspects: dict[Step, list[Pair]]) -> list[Step]:
+    """Return the step of each target that has lost the most syncs."""
+
+    def lost(step: Step) -> int:
+        return sum(base.synced[step] - change.synced[step] for base, change in suspects[step])
+
+    return list({step.target: step for step in sorted(suspects, key=lost)}.values())
+
+
+def _aims(step: Step, pairs: Sequence[Pair]) -> list[str]:
+    """Return the crash points just after a step. Before a repetition of a step is also after it."""
+    followers = sum((change.followers[step] for _, change in pairs), Counter[str]())
+    aims = [point for point, _ in followers.most_common(FOLLOWERS)] or [step.point]
+    if step.point.startswith("rename "):
+        aims = [step.point, *aims]
+    return [f"after {point}" if point.startswith("rename ") else point for point in aims]
+
+
+def _figures(step: Step, pairs: Sequence[Pair]) -> Iterator[str]:
+    for version, runs in zip(("base", "change"), zip(*pairs, strict=True), strict=True):
+        reached, synced = sum(run.reached[step] for run in runs), sum(run.synced[step] for run in runs)
+        discarded = sum(run.discarded[step] for run in runs)
+        rest = f" It discarded {count(discarded, 'file')} without any sync." if discarded else ""
+        yield (
+            f"In {len(runs)} runs, the {version} reached the step {count(reached, 'time')}, "
+            f"and synced {count(synced, 'time')} after it.{rest}"
+        )
+
+
+def _compared(pairs: Sequence[Pair]) -> Finding:
+    steps = {step for base, _ in pairs for step in base.synced}
+    reached = {step for step in steps if any(change.reached[step] for _, change in pairs)}
+    text = (
+        f"No sync has vanished in {count(len(pairs), 'pair')} of runs. "
+        f"The base synced after {count(len(steps), 'step')}, and the change reached {len(reached)} of them."
+    )
+    return Finding(text=text, level="note")
+
+
+def _not_compared(why: str) -> Finding:
+    return Finding(text=one_line(f"The syncs of the two versions were not compared: {why}."), level="note")

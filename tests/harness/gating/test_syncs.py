@@ -1,0 +1,229 @@
+"""The gate finds the syncs that a change has removed."""
+
+import json
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from harness.campaigns.journal_entry import Bite
+from harness.gating import acceptance, summary
+from harness.gating.answers import Answer
+from harness.gating.decision import CORRECT, Section
+from harness.gating.real import syncs
+from harness.gating.real.runs import Run
+from harness.gating.real.subject import Subject
+from harness.gating.real.sync_counts import Operation, Step, counted, missing_syncs, operations_of
+from harness.hunting.space import SearchSpace
+from harness.live.faults.file_log import FILE
+from harness.planning.spec import RunSpec
+from tests.harness.gating import projects
+from tests.harness.live.faults.test_intercept import run as run_intercepted
+from tests.text import mentions
+
+project = projects.project
+REPLACE = "create a.new; write a.new; sync a.new; rename a.new a; sync .;"
+WITHOUT_DIRECTORY = REPLACE.replace("sync .;", "")
+WITHOUT_FILE = REPLACE.replace("sync a.new;", "")
+RENAME = Step("rename a.new", ".")
+TABLE = "create 1.db; write 1.db; sync 1.db; delete 1.db;"
+SERVER = (Path(__file__).parents[1] / "live/toy/saved_set.py").read_text()
+
+
+def lines(script: str) -> list[dict]:
+    """Translate ``verb path [new path]; ...`` into the lines of a node's log."""
+    found = [{"verb": "start"}]
+    for words in filter(None, map(str.split, script.split(";"))):
+        line = dict(zip(("verb", "path", "new_path"), words, strict=False))
+        found.append({**line, "is_directory": line.get("path") == "."})
+    return found
+
+
+def missing(base: str, change: str) -> list[Step]:
+    counts = [counted(Operation(**line) for line in lines(script)) for script in (base, change)]
+    return list(missing_syncs([tuple(counts)]))
+
+
+@pytest.mark.parametrize(
+    ("base", "change", "step"),
+    [
+        (3 * REPLACE, 3 * WITHOUT_DIRECTORY, RENAME),
+        (3 * REPLACE, 3 * WITHOUT_FILE, Step("write a.new", "a.new")),
+        (REPLACE + "create b; sync .", WITHOUT_DIRECTORY + "create b; sync .", RENAME),
+        (REPLACE + "start; sync .", WITHOUT_DIRECTORY + "start; sync .", RENAME),
+        (
+            3 * "write db; sync db; write db; sync db;",
+            3 * "write db; write db; sync db;",
+            Step("write db", "db"),
+        ),
+        (9 * TABLE, 8 * TABLE + TABLE.replace("sync 1.db;", ""), Step("write #.db", "#.db")),
+        ("sync log; write log; sync log", "write log; sync log", Step("start", "log")),
+    ],
+    ids=["directory", "file", "another-step", "next-start", "one-of-two", "one-file-of-many", "at-start"],
+)
+def test_a_removed_sync_is_found(base, change, step):
+    assert missing(base, change) == [step]
+    assert missing(change, base) == []
+
+
+@pytest.mark.parametrize(
+    ("base", "change"),
+    [
+        (REPLACE, REPLACE.replace("a.new", "b.next")),
+        ("create wal; write wal; sync wal", "create log; write log; sync log"),
+        (REPLACE, "create a.new; write a.new; rename a.new a; sync a; sync ."),
+        (REPLACE + "delete old", WITHOUT_DIRECTORY + "delete old; sync ."),
+        (WITHOUT_DIRECTORY + "delete old; sync .", REPLACE + "delete old"),
+        (REPLACE, "create a.new; write a.new; rename a.new a; sync-all"),
+        (
+            "create d; create d/a; write d/a; sync d/a",
+            "create d; create d/a; write d/a; rename d e; sync e/a",
+        ),
+        ("create a; write a; sync a; link a b; delete a", "create a; write a; link a b; delete a; sync b"),
+        (4 * "write log; sync log;", 4 * "write log; write log; write log; sync log;"),
+        (9 * REPLACE, REPLACE),
+        (REPLACE, "create a.new"),
+        (9 * REPLACE, 8 * REPLACE + WITHOUT_DIRECTORY),
+        (TABLE + "create 2.db; write 2.db; delete 2.db", TABLE + 2 * "create 2.db; write 2.db; delete 2.db;"),
+    ],
+    ids=[
+        "renamed-temporary",
+        "renamed-log",
+        "moved-after-rename",
+        "moved-later",
+        "moved-earlier",
+        "syncfs",
+        "renamed-directory",
+        "hard-link",
+        "smaller-writes",
+        "less-often",
+        "not-reached",
+        "killed",
+        "both-discard",
+    ],
+)
+def test_other_differences_are_no_finding(base, change):
+    assert missing(base, change) == []
+
+
+@pytest.mark.needs("seccomp")
+def test_the_log_has_what_changes_or_syncs_the_data(tmp_path):
+    code = """import mmap, os
+os.mkdir("d"); fd = os.open("d/a", os.O_RDWR | os.O_CREAT); os.write(fd, b"x"); mmap.mmap(fd, 1).flush()
+os.rename("d/a", "b"); os.fsync(os.open("d", os.O_RDONLY))
+os.write(os.open("b", os.O_WRONLY | os.O_CREAT | os.O_DSYNC), b"y")
+os.write(os.open("../outside", os.O_WRONLY | os.O_CREAT), b"z"); os.write(2, b"a log line")
+try: os.unlink("absent")
+except OSError: os.unlink("b")
+"""
+    (node := tmp_path / "nodes/n0").mkdir(parents=True)
+    assert run_intercepted(node, sys.executable, "-IS", "-c", code, calls="trace")[1] == 0
+    operations = list(operations_of(tmp_path))
+    assert [f"{one.verb} {one.path} {one.new_path}".strip() for one in operations] == [
+        *("start", "create d", "create d/a", "write d/a", "sync d/a", "rename d/a b", "sync d"),
+        *("write b", "sync b", "delete b"),
+    ]
+    assert [one.path for one in operations if one.is_directory] == ["d"]
+
+
+@pytest.fixture
+def compare(tmp_path, monkeypatch):
+    """Compare two versions whose runs follow these scripts, of which the last repeats."""
+    monkeypatch.setattr(syncs.points, "missing", lambda: "")
+    monkeypatch.setattr(syncs, "runnable", lambda _: True)
+    spec = RunSpec(bin="/bin/true", env="process")
+    space = SearchSpace(spec, ["g-set"], {"kill": ["kill:all"], "power-loss": ["power-loss:all"]})
+
+    def compared(base, change):
+        scripts, ended = {"syncs-base": base, "syncs-change": change}, []
+
+        def run(name, spec):
+            number = sum(one.directory.name == name for one in ended)
+            (node := tmp_path / str(number) / name / "nodes/n0").mkdir(parents=True)
+            script = scripts.get(name, [""])[: number + 1][-1]
+            (node / FILE).write_text("".join(json.dumps(line) + "\n" for line in lines(script)) + '{"ve')
+            ended.append(Run(spec, node.parents[1], entry=SimpleNamespace(bite={"step": Bite(effective=1)})))
+            return ended[-1]
+
+        bench = Mock(subject=Subject(spec, "/"), prepared=SimpleNamespace(space=space), has_failed=False)
+        bench.runs.execute = lambda specs: [run(name, spec) for name, spec in specs.items()]
+        [finding] = syncs.SyncComparison(bench, 1).findings()
+        return finding, ended, [call.args[0] for call in bench.examine.call_args_list]
+
+    return compared
+
+
+def test_the_same_syncs_take_one_pair_of_runs(compare):
+    finding, runs, _ = compare([REPLACE], [REPLACE])
+    assert (finding.level, len(runs)) == ("note", 2)
+
+
+@pytest.mark.parametrize(
+    ("base", "change"),
+    [
+        ([REPLACE], [*4 * [WITHOUT_DIRECTORY], REPLACE]),
+        ([*4 * [REPLACE], WITHOUT_DIRECTORY], [WITHOUT_DIRECTORY]),
+        ([REPLACE], [WITHOUT_DIRECTORY, ""]),
+    ],
+    ids=["the-change-syncs", "the-base-does-not", "not-reached-again"],
+)
+def test_a_difference_that_does_not_recur_is_no_warning(compare, base, change):
+    finding, _, aimed = compare(base, change)
+    assert (finding.level, aimed) == ("note", [])
+
+
+def test_a_run_that_misses_the_step_does_not_clear_it(compare):
+    finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY, "", WITHOUT_DIRECTORY])
+    assert finding.warns
+
+
+def test_the_warning_about_a_directory_says_that_no_run_can_show_the_loss(compare):
+    finding, _, aimed = compare([REPLACE], [WITHOUT_DIRECTORY])
+    assert finding.warns
+    assert mentions(finding.text, "directory `.`", "rename a.new", "ext4")
+    assert "after rename a.new" in {fault.parameters.get("point") for fault in aimed[0].spec.faults}
+
+
+def test_power_is_cut_just_after_a_write_that_lacks_its_sync(compare):
+    finding, _, aimed = compare([REPLACE], [WITHOUT_FILE])
+    assert mentions(finding.text, "file `a.new`", "write a.new")
+    assert "ext4" not in finding.text
+    crashes = [fault.parameters for run in aimed for fault in run.spec.faults if fault.family == "step"]
+    assert {(one["point"], one["how"]) for one in crashes} == {
+        ("after rename a.new", "power-loss"),
+        ("sync .", "power-loss"),
+    }
+    assert {one["during"] for one in crashes} == {"service", "recovery"}
+    assert all(run.spec.upgrade_from is None for run in aimed)
+
+
+@pytest.mark.parametrize(("key", "word"), [("sync:.", "accepted"), ("sync:a.new", "warning")])
+def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
+    finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY])
+    section = Section("kv", CORRECT, Answer(summary="", findings=[finding]))
+    [(_, suggested)] = summary.actions(section, finding)
+    assert acceptance.LINE.fullmatch(suggested)["key"] == "sync:."
+    acceptance.accept([acceptance.Acceptance("kv", key, None, "it is a cache")], "kv", finding)
+    assert section.word == word
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("git", "seccomp", "fuse")
+@pytest.mark.parametrize(
+    ("edit", "code", "words"),
+    [
+        (("os.fsync(directory)  # after the rename", "pass"), 0, ("vanished", "rename set.new", "ext4")),
+        (("os.fsync(file.fileno())", "pass"), 1, ("New failure",)),
+        (('"set.new"', '"next"'), 0, ()),
+    ],
+    ids=["directory", "file", "renamed"],
+)
+def test_a_whole_gate(project, call, edit, code, words):
+    project.commit("", **{"client.py": SERVER})
+    Path("client.py").write_text(SERVER.replace(*edit))
+    called = call("gate", "--base=main", "--system=client.py", "--nemesis=power-loss,kill", "--minutes=1")
+    assert called.code == code, called
+    assert mentions(project.result("summary.md"), *words)
+    assert ("vanished" in project.result("summary.md")) == ("vanished" in words)
