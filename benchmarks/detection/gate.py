@@ -1,7 +1,7 @@
 """How many harmful pull requests does the gate stop, and does it pass the harmless ones?
 
     python -m benchmarks.detection.gate [NAME...] [--minutes M] [--seed 1] [--seeds 1] [--jobs N]
-                                        [--at-once 1] [--checkout DIR] [--beside DIR]
+                                        [--clusters N] [--at-once 1] [--checkout DIR] [--beside DIR]
 
 Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and the
 ``functions`` that do the harm. Language models that had not seen the gate wrote them. A patch is applied to a clone
@@ -36,6 +36,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from benchmarks.earlier import ROOT
+from harness.gating.real.syncs import KEY as SYNC_KEY
 
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
@@ -62,7 +63,7 @@ class PullRequest:
 
 
 class Result(NamedTuple):
-    """What one gate has decided. Only a pass has the last four fields."""
+    """What one gate has decided. Only a pass has the fields from ``amber_rows`` to ``warns_at_harm``."""
 
     outcome: str
     naming: str = "none"
@@ -72,6 +73,7 @@ class Result(NamedTuple):
     is_weak: bool = False
     warnings: int = 0
     warns_at_harm: bool = False
+    warns_of_sync: bool = False
 
 
 def read(path: Path) -> PullRequest:
@@ -115,7 +117,8 @@ def commit_all(directory: Path) -> None:
 
 def create_repository(project: Path, directory: Path) -> None:
     shutil.copytree(project, directory)
-    subprocess.run(["sh", "-eu", "sources.sh"], cwd=directory, check=True)
+    variables = {**os.environ, "PROJECTS": str(PROJECTS)}
+    subprocess.run(["sh", "-eu", "sources.sh"], cwd=directory, env=variables, check=True)
     commit_all(directory)
 
 
@@ -163,7 +166,14 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
         store = (given.store or clone / "store").resolve() / label / f"{request.path.stem}-{seed}"
         began = time.monotonic()
         done = run_gate(
-            request, clone, original, minutes=given.minutes, seed=seed, jobs=given.jobs, store=store
+            request,
+            clone,
+            original,
+            minutes=given.minutes,
+            seed=seed,
+            jobs=given.jobs,
+            clusters=given.clusters,
+            store=store,
         )
         seconds = time.monotonic() - began
         if done.returncode not in OUTCOMES:
@@ -177,6 +187,9 @@ def gated(request: PullRequest, seed: int, original: Path, given: argparse.Names
             amber = amber_rows((store / "gate/latest/summary.md").read_text("utf-8"))
             result = result._replace(amber_rows=len(amber))
             remarks += f"; amber: {', '.join(amber) or 'none'}"
+        if syncs := vanished_syncs(sections):
+            result = result._replace(warns_of_sync=True)
+            remarks += f"; vanished syncs: {', '.join(syncs)}"
     print(
         f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {result.outcome:<13}"
         f"{seconds:>4.0f} s  {label:<8}{remarks}",
@@ -193,6 +206,12 @@ def amber_rows(summary: str) -> list[str]:
 
 def findings(sections: list[Any], level: str) -> list[Any]:
     return [one for section in sections for one in section["answer"]["findings"] if one["level"] == level]
+
+
+def vanished_syncs(sections: list[Any]) -> list[str]:
+    """Return the files and directories whose syncs the gate warns of."""
+    keys = (one["key"] for one in findings(sections, "warning"))
+    return [key.removeprefix(SYNC_KEY) for key in keys if key.startswith(SYNC_KEY)]
 
 
 def not_passed(request: PullRequest, sections: list[Any], outcome: str) -> tuple[Result, str]:
@@ -304,6 +323,8 @@ def print_totals(kind: str, results: list[Result]) -> None:
     print(
         f"  {green} passed without an amber row; amber rows in all: {sum(one.amber_rows for one in results)}"
     )
+    warned_of_sync = sum(one.warns_of_sync and one.outcome != "stopped" for one in results)
+    print(f"  {outcomes.count('stopped')} stopped, and {warned_of_sync} others with a warning about a sync")
 
 
 def main() -> int:
@@ -317,6 +338,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=1, help="how many gates each pull request gets")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the workers of each gate")
+    parser.add_argument("--clusters", type=int, help="the most real clusters of each gate")
     parser.add_argument("--at-once", type=int, default=1, help="how many pull requests are tried at once")
     parser.add_argument("--store", type=Path, help="keep the gates' reports in this directory")
     parser.add_argument("--patches", type=Path, default=ROOT / "benchmarks/pull_requests", metavar="DIR")
