@@ -1,0 +1,1 @@
+../tiny-raft/network.py

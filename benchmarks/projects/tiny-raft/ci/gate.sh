@@ -1,0 +1,1 @@
+exec splitbrain gate --base main --system ci/client.py "$@"
