@@ -14,7 +14,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from threading import Lock, Thread
+from threading import Lock, RLock, Thread
 from typing import Any, NamedTuple, Self
 from urllib.parse import urlsplit
 from uuid import uuid4
@@ -107,6 +107,10 @@ async def _make_copy(name: str, wanted: str, make: Callable[[], Copy]) -> str:
     return ""
 
 
+async def _lacks_copy(name: str) -> bool:
+    return name not in _copies
+
+
 async def _obstacle(name: str, spec: bytes) -> str:
     """Return why this worker cannot execute a run, or "" if it can."""
     planning = partial(_or_why, partial(_plan, _copies[name], spec))
@@ -133,7 +137,8 @@ def _plan(copy: Copy, spec: bytes) -> None:
 
 def _run(request: _Request) -> list[tuple[Moves, bytes]]:
     """Execute the tasks in subprocesses. This is the function submitted to Dask."""
-    copy = _copies[request.copy]
+    if (copy := _copies.get(request.copy)) is None:
+        raise DiedError("the Dask worker executing this run was restarted")
 
     def execute(task: tuple[str, RunSpec, bytes]) -> tuple[Moves, bytes]:
         lane, spec, data = task
@@ -174,7 +179,7 @@ class Copies:
         self.cluster = cluster
         self.name = uuid4().hex
         self._make, self._note = make, note
-        self._asking = Lock()
+        self._asking = RLock()
         self._invited: set[str] = set()
         self._ready: set[str] = set()
         """the workers that have their copy"""
@@ -200,14 +205,27 @@ class Copies:
         needs = (spec.system, spec.bin, spec.env, *(() if spec.simulated else sorted(families(spec))))
         with self._asking:
             workers = self.cluster.workers()
+            able = self._able.setdefault(needs, {})
+            if any(worker in self._ready and worker not in able for worker in workers):
+                self.forget_restarted()
             if joined := [worker for worker in workers if worker not in self._invited]:
                 self._invited.update(joined)
                 Thread(target=self._copy_meanwhile, args=(joined,), daemon=True).start()
             ready = [worker for worker in workers if worker in self._ready]
-            able = self._able.setdefault(needs, {})
             if new := [worker for worker in ready if worker not in able]:
                 able |= self._ask(new, _obstacle, packed(spec))
             return [worker for worker in ready if able[worker]]
+
+    def forget_restarted(self) -> None:
+        """Treat a worker that has lost its copy like one that has joined. It may have kept its address."""
+        with self._asking:
+            ready = set(self._ready)
+            for worker, lacks_copy in self.cluster.ask(_lacks_copy, self.name).items():
+                if lacks_copy and worker in ready:
+                    self._ready.discard(worker)
+                    self._invited.discard(worker)
+                    for able in self._able.values():
+                        able.pop(worker, None)
 
     def _copy_to(self, workers: Sequence[str]) -> None:
         answers = self._ask(workers, _make_copy, build(), self._make)
@@ -296,8 +314,13 @@ class CopyPool:
 
     def _outcomes(self, jobs: Sequence[Job | Batch], future: Future[Any]) -> list[Any]:
         self._remote.discard(future)
+        try:
+            results = self._cluster.result(future)
+        except DiedError:
+            self._copies.forget_restarted()
+            raise
         outcomes = []
-        for job, (back, data) in zip(jobs, self._cluster.result(future), strict=True):
+        for job, (back, data) in zip(jobs, results, strict=True):
             files: Files
             outcome, files, seen = back.unpacked(data)
             if isinstance(job, Job):

@@ -47,6 +47,8 @@ def scope_of(
     """Compare the systems with ``base``, and build the real ones. ``outputs`` are no sources. Raises UsageError."""
     simulated = [spec for spec in specs if spec.simulated]
     real = [spec for spec in specs if not spec.simulated]
+    for name in versions.REPOSITORY_VARIABLES:  # else git would act on this repository from a node's copy
+        os.environ.pop(name, None)
     root = Path.cwd()
     try:
         root = versions.repository_of(root)

@@ -20,6 +20,7 @@ from harness.systems.compose.upgrade import Upgrade, upgrade_to
 from nemeses.draws import Draws
 from nemeses.types import upgrade
 from splitbrain_io.placeholders import is_placeholder
+from splitbrain_io.stored_files import is_stored
 
 GENERATED = re.compile(r"\.git|__pycache__|\.\w+_cache|\.hypothesis")
 """directories that appear when tests run, and that a project may not have told git to ignore"""
@@ -80,7 +81,7 @@ def _source_files(trees: Trees, path: Path) -> Iterator[Path]:
     is_generated = cache(lambda directory: directory == trees.old or is_generated_directory(directory))
     for file in _walk(path) if path.is_relative_to(trees.old) else _not_ignored(path):
         inner = file.parents[: max(0, len(file.parts) - len(path.parts) - 1)]
-        if not (any(map(is_generated, inner)) or is_placeholder(file)):
+        if not (any(map(is_generated, inner)) or is_placeholder(file) or is_stored(file)):
             yield file
 
 
@@ -95,9 +96,8 @@ def _withheld(trees: Trees, directory: Path) -> list[Path]:
 
 
 def is_generated_directory(directory: Path) -> bool:
-    """Return whether a directory is a cache, a virtual environment or a store of runs."""
-    marks = ("pyvenv.cfg", *(f"*/????????T??????Z-*/{name}" for name in ("run.yaml", "campaign.json")))
-    return bool(GENERATED.fullmatch(directory.name)) or any(any(directory.glob(mark)) for mark in marks)
+    """Return whether a directory is a cache or a virtual environment."""
+    return bool(GENERATED.fullmatch(directory.name)) or os.path.lexists(directory / "pyvenv.cfg")
 
 
 def _walk(path: Path) -> list[Path]:

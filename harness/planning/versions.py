@@ -12,7 +12,7 @@ import subprocess
 import sysconfig
 import tempfile
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from difflib import SequenceMatcher
 from functools import cache
@@ -48,11 +48,20 @@ SHARED = (
 and what these import. A simulation does not compare versions of them."""
 
 _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
-_OF_ANOTHER_REPOSITORY = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX")
-"""variables that git sets for its hooks"""
+REPOSITORY_VARIABLES = (
+    *("GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_IMPLICIT_WORK_TREE", "GIT_PREFIX", "GIT_INDEX_FILE"),
+    *("GIT_OBJECT_DIRECTORY", "GIT_ALTERNATE_OBJECT_DIRECTORIES", "GIT_QUARANTINE_PATH"),
+    *("GIT_CONFIG", "GIT_GRAFT_FILE", "GIT_SHALLOW_FILE"),
+)
+"""variables that tie git to one repository, wherever it is started. Git sets some of them for its hooks"""
 _LFS_POINTER = b"version https://git-lfs.github.com/spec/"
 SIMILARITY_MIN = 0.5
 """the share of equal lines from which a deleted file counts as renamed, as in git"""
+
+
+def without_repository(variables: Mapping[str, str]) -> dict[str, str]:
+    """Return an environment in which git finds its repository by the working directory."""
+    return {name: value for name, value in variables.items() if name not in REPOSITORY_VARIABLES}
 
 
 def git(repository: Path, *args: str, index: Path | None = None) -> str:
@@ -60,7 +69,7 @@ def git(repository: Path, *args: str, index: Path | None = None) -> str:
 
     ``index`` is a file to use in place of the repository's index.
     """
-    variables = {name: value for name, value in os.environ.items() if name not in _OF_ANOTHER_REPOSITORY}
+    variables = without_repository(os.environ)
     variables |= {"GIT_OPTIONAL_LOCKS": "0", "GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C"}
     variables |= {"GIT_INDEX_FILE": str(index)} if index else {}
     command = ["git", "-C", str(repository), *args]

@@ -25,7 +25,7 @@ from harness.errors import UsageError, one_line
 from harness.live.containers import engine
 from harness.live.containers.base import image_id
 from harness.live.third_party.versions import BUILD_FILE
-from harness.planning.versions import cache_directory
+from harness.planning.versions import cache_directory, without_repository
 from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux
 
@@ -42,8 +42,6 @@ TOOL_VARIABLE = re.compile(
     r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
 )
 """environment variables that choose a compiler or its options"""
-LOADED = (".so", ".jar", ".class", ".dll", ".js", ".mjs", ".pyz", ".wasm")
-"""code that runs without being executable"""
 
 Sources = Mapping[str, Path]
 """the path of each file in the repository -> where it is now"""
@@ -65,11 +63,6 @@ class Build(NamedTuple):
     @property
     def version(self) -> str:
         return self.image or str(self.directory)
-
-
-def is_program(file: Path) -> bool:
-    is_file = os.path.isfile(file)  # noqa: PTH113 (never raises)
-    return is_file and (file.suffix in LOADED or os.access(file, os.X_OK))
 
 
 def files_below(directory: Path) -> dict[str, Path]:
@@ -145,7 +138,8 @@ class Builder:
 
     def _run(self, command: str, name: str, tree: Path, inside: Path) -> None:
         log = tree.with_suffix(".log")
-        variables = {**os.environ, IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
+        variables = without_repository(os.environ)
+        variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
         with log.open("wb") as output:
             shell = subprocess.Popen(  # noqa: S602 (the user's own command)
                 command,

@@ -48,6 +48,8 @@ class FirstRuns:
         if base.entry is None and change.entry is None:
             raise UsageError(one_line(f"gate: the base does not run: {base.why}"))
         if not self._works(base):
+            if evidence is not None:
+                evidence.check_failed_base()
             bench.base_failure = base
             bench.attribution.has_base = False
             say(one_line(f"the base fails without faults, so the change is tested alone: {base.why}"))

@@ -42,6 +42,7 @@ def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path,
     found.limitations += _untried(tried)
     found.limitations += (one for one in tried.limitations if one.kind is Kind.INAPPLICABLE)
     found.limitations += _unread(subject)
+    found.limitations += subject.evidence.limitations() if subject.evidence else ()
     found.skipped = found.skipped and not found.weak  # the row must say why the pass is weak
     return found
 

@@ -28,6 +28,7 @@ from harness.gating.real.changed_files import ChangedFiles
 from harness.gating.real.evidence import UNIT_TEST, Evidence
 from harness.gating.real.marks import Marks
 from harness.gating.real.source_lines import changed_lines, language_of
+from harness.gating.real.stack_files import stack_files
 from harness.gating.real.subject import Choices, Subject
 from harness.gating.real.watch import Watch
 from harness.planning import compose_upgrades, versions
@@ -35,8 +36,6 @@ from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import declared_image, node_programs, sources
 from harness.storage.provenance import own_files, program_files
-from harness.systems.compose import inputs
-from harness.systems.compose.changes import host_paths
 from nemeses.types.upgrade import NEW, OLD
 
 COMPILED = (".c", ".h", ".cc", ".cpp", ".cxx", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
@@ -74,7 +73,7 @@ class TwoVersions:
         compiled = self._compiled_lines(code)
         borrowed = [name for name, file in lent.items() if file == self._new[name]]
         builds = {OLD: [old], NEW: [new, marked] if marked else [new]}
-        is_same_image = old.image and id_of_image(old.image) == id_of_image(new.image)
+        is_same_image = bool(old.image) and id_of_image(old.image) == id_of_image(new.image)
         return Subject(
             replace(spec, version=new.version),
             None if is_same_image else old.version,
@@ -84,7 +83,14 @@ class TwoVersions:
             unmeasured=[name for name in code if self._edits(name) is None and name not in compiled],
             watch=Watch(compiled, new),
             evidence=Evidence(
-                self._change.root, self._files, builds, command, borrowed, own, builder.makes_image
+                self._change.root,
+                self._files,
+                builds,
+                command,
+                borrowed,
+                own,
+                builder.makes_image,
+                is_same_image,
             ),
             builds=self._builds,
         )
@@ -139,32 +145,19 @@ class TwoVersions:
                     new.with_name(".env").symlink_to(variables)
             base, spec = str(old.parent), replace(spec, system=str(new))
         subject = with_ready_base(spec, base, choices)
-        subject.evidence = self._evidence_of_stack(spec, built, command)
-        return subject
-
-    def _evidence_of_stack(self, spec: RunSpec, built: Build, command: str | None) -> Evidence:
-        """Take as read what defines a stack, and what it mounts or builds from. Raises UsageError."""
         project, _, _ = sources(spec)
         assert project is not None
-        root, tree = self._change.root, built.directory
-        paths = [path.resolve() for path in host_paths(project)]
-        used = [path for path in paths if path.is_relative_to(tree)]
-        for path in set(paths).difference(used):
-            if any((root / name).is_relative_to(path) for name in built.products):
-                raise UsageError(
-                    f"gate: both versions would use {path} in place of what --build makes; "
-                    "expected a path relative to the Compose file"
-                )
-        defining = [
-            path.resolve() for some in inputs.sources(project.files, project.settings) for path in some
-        ]
-        read = [
-            name
-            for name in self._files.changed
-            if name in built.read or any(map((tree / name).is_relative_to, (*used, *defining)))
-        ]
-        builds = {OLD: [Build(self._change.tree, read=read)], NEW: []}
-        return Evidence(root, self._files, builds, command, has_containers=bool(used or read))
+        stack = stack_files(project, self._files, built)
+        subject.evidence = Evidence(
+            self._change.root,
+            self._files,
+            {OLD: [Build(self._change.tree, read=built.read)], NEW: []},
+            command,
+            has_containers=stack.uses_repository or bool(built.read),
+            has_same_images=subject.base is None,
+            stack=stack,
+        )
+        return subject
 
     def _check_that_no_build_is_needed(self, spec: RunSpec) -> None:
         if spec.env == "docker":

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.systems.compose import builds, dockerfile
 from harness.systems.compose.old_version import Trees, mounted, used_files
@@ -90,14 +90,45 @@ def changes(new: Project, in_place: Project, old: Project, files: Comparison) ->
     return {name: what for name, what in found.items() if what}
 
 
-def host_paths(project: Project) -> Iterator[Path]:
-    """Yield the files and directories that a project's services mount or are built from."""
-    for service in project.services.values():
-        yield from (host_path(mapping[key]) for mapping, key in mounted(project.model, service))
+class Source(NamedTuple):
+    """A file or directory of the host, or those files in it whose relative paths ``selects`` accepts."""
+
+    path: Path
+    selects: Callable[[str], bool] = bool
+
+    def has(self, file: Path) -> bool:
+        return file.is_relative_to(self.path) and self.selects(file.relative_to(self.path).as_posix())
+
+
+def host_sources(project: Project) -> Iterator[Source]:
+    """Yield what a project's services mount, what their Dockerfiles copy, and the files that steer their builds."""
+    paths = [
+        host_path(mapping[key])
+        for service in project.services.values()
+        for mapping, key in mounted(project.model, service)
+    ]
     for build in builds.needed(project).values():
-        contexts = (build.section.get("context", "."), *build.section.get("additional_contexts", {}).values())
-        yield from map(host_path, contexts)
-        yield builds.dockerfile_path(build.section)
+        section = build.section
+        paths += map(host_path, section.get("additional_contexts", {}).values())
+        paths += (builds.dockerfile_path(section), *_ignore_files(section))
+        context = host_path(section.get("context", ".")).resolve()
+        yield from (Source(context, is_copied) for is_copied in _copied(build))
+    yield from (Source(path.resolve()) for path in paths)
+
+
+def _used_text(build: builds.Build, section: dict[str, Any]) -> str:
+    return dockerfile.used_text(build.text, builds.arguments_of(section), section.get("target", ""))
+
+
+def _copied(build: builds.Build) -> list[Callable[[str], bool]]:
+    """Return a test for each path that a build copies from its context: whether that brings in a given file."""
+    is_ignored = _matcher(_ignored(build.section))
+
+    def test(pattern: str) -> Callable[[str], bool]:
+        matches = _matcher([pattern])
+        return lambda name: matches(name) and not is_ignored(name)
+
+    return list(map(test, dockerfile.context_paths(_used_text(build, build.section))))
 
 
 def _first(texts: Iterable[str]) -> str:
@@ -117,28 +148,28 @@ def _changed_key(one: dict[str, Any], other: dict[str, Any]) -> str:
 def _source_change(build: builds.Build, before: builds.Build, files: Comparison) -> str:
     """Return a changed file that a build reads; "" if there is none. The ``build`` sections are the same."""
     section = build.section
-    arguments = builds.arguments_of(section)
-    target = section.get("target", "")
-    text = dockerfile.used_text(build.text, arguments, target)
-    if text != dockerfile.used_text(before.text, arguments, target):
+    if _used_text(build, section) != _used_text(before, section):
         return builds.dockerfile_path(section).name
     if _ignored(section) != _ignored(before.section):
         return ".dockerignore"
     context = host_path(section.get("context", "."))
-    is_copied = _matcher(dockerfile.context_paths(text))
-    is_ignored = _matcher(_ignored(section))
+    copied = _copied(build)
     for file in files.differing(context):
         name = file.relative_to(context).as_posix()
-        if is_copied(name) and not is_ignored(name):
+        if any(is_copied(name) for is_copied in copied):
             return files.name(file)
     others = map(host_path, section.get("additional_contexts", {}).values())
     return _first(files.name(file) for other in others for file in files.differing(other))
 
 
+def _ignore_files(section: dict[str, Any]) -> tuple[Path, Path]:
+    context = host_path(section.get("context", "."))
+    return Path(f"{builds.dockerfile_path(section)}.dockerignore"), context / ".dockerignore"
+
+
 def _ignored(section: dict[str, Any]) -> list[str]:
     """Return the patterns of a build's ``.dockerignore``."""
-    context = host_path(section.get("context", "."))
-    for file in (Path(f"{builds.dockerfile_path(section)}.dockerignore"), context / ".dockerignore"):
+    for file in _ignore_files(section):
         with suppress(OSError):
             lines = file.read_text("utf-8-sig", errors="replace").splitlines()
             return [line.strip() for line in lines if line.strip() and not line.startswith("#")]

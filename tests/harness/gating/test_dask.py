@@ -2,15 +2,23 @@
 
 import os
 import signal
+import socket
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from threading import Event
 
 import pytest
 
+from harness.campaigns.dask_cluster import DaskCluster
+from harness.campaigns.dask_copies import Copies, Copy, CopyPool, Task
+from harness.campaigns.jobs import Batch
+from harness.campaigns.moved_paths import Moves
 from harness.cli.init_templates import PROTOCOL
+from harness.planning.spec import RunSpec
 from tests.command_line import refused
 from tests.harness.gating import projects
 from tests.text import mentions
@@ -34,7 +42,8 @@ REAL = (
 
 
 @pytest.fixture
-def cluster(project, tmp_path_factory):
+def cluster(request, project, tmp_path_factory):
+    """With the parameter True, a worker keeps its port when it is restarted."""
     distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
     del project  # the workers must not inherit its cache
     workers = {
@@ -43,6 +52,7 @@ def cluster(project, tmp_path_factory):
             "options": {
                 "host": "127.0.0.1",
                 "nthreads": 2,
+                "worker_port": free_port() if getattr(request, "param", False) else 0,
                 "env": {"XDG_CACHE_HOME": str(tmp_path_factory.mktemp("worker"))},
             },
         }
@@ -55,6 +65,11 @@ def cluster(project, tmp_path_factory):
     with distributed.SpecCluster(workers, scheduler) as started:
         started.wait_for_workers(2)
         yield started
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
 
 
 @contextmanager
@@ -124,6 +139,27 @@ def test_a_program_gets_the_local_verdict(project, call, cluster, tmp_path_facto
         replayed = call("replay", next(finding["run"] for finding in project.findings() if finding["run"]))
         assert replayed.code == 1, replayed
     assert call("gate", *flags).code == code
+
+
+@pytest.mark.parametrize("cluster", [True], indirect=True)
+def test_a_worker_that_restarts_at_its_address_gets_a_new_copy(cluster):
+    from distributed import Client  # noqa: PLC0415
+
+    job = Batch("directory", os.getcwd, RunSpec())
+    with (
+        DaskCluster(cluster.scheduler_address) as dask,
+        Copies(dask, partial(Copy, Moves({}), Path("/usr")), print) as copies,
+        CopyPool(copies) as pool,
+        Client(cluster.scheduler_address, set_as_default=False) as client,
+    ):
+        addresses = copies.workers_for(job.spec)
+        client.restart_workers(addresses)
+        client.wait_for_workers(2)
+        assert sorted(client.nthreads()) == addresses
+        deadline = time.monotonic() + 120
+        while pool.together([Task(job)], 1) != ["/usr"]:
+            assert time.monotonic() < deadline
+            time.sleep(0.1)
 
 
 def worker_of(run):

@@ -5,10 +5,13 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UsageError
+from harness.gating.real.changed_files import IGNORED_FILE
 from harness.gating.real.subject import Choices
 from harness.gating.scope import scope_of
+from harness.limitations import Effect
 from harness.planning.spec import RunSpec
 from tests.harness.gating import projects
+from tests.harness.gating.projects import git
 from tests.text import mentions
 
 pytestmark = pytest.mark.needs("git")
@@ -152,3 +155,130 @@ def test_the_client_may_use_an_installed_copy_only_if_it_is_current(evidence_of,
     write(outside / "protocol.py", SERVER)
     with pytest.raises(UsageError, match="outdated"):
         evidence.check_copies()
+
+
+def test_a_module_is_no_copy_of_a_product_merely_by_its_name(evidence_of, outside):
+    evidence = evidence_of("cp protocol.py cli.js; chmod +x cli.js; cat kv.c >>cli.js")
+    tool = write(outside / "node_modules/tool/cli.js", "#!/usr/bin/env node\n")
+    evidence.by_nodes["new"] = {write(outside / "npm/cli.js", "module.exports = 1;\n"), tool}
+    evidence.check_copies()
+    evidence.by_nodes["new"] = {write(outside / "kv/cli.js", SERVER)}
+    with pytest.raises(UsageError, match=r"makes cli\.js"):
+        evidence.check_copies()
+
+
+@pytest.mark.parametrize(("name", "text"), [("kv.war", "another\0build"), ("renamed", SERVER)])
+def test_another_build_of_a_binary_and_a_renamed_copy_are_rejected(evidence_of, outside, name, text):
+    evidence = evidence_of(r"printf 'PK\0' >kv.war")
+    evidence.by_nodes["new"] = {write(outside / name, text)}
+    with pytest.raises(UsageError, match=name):
+        evidence.check_copies()
+
+
+def test_an_ignored_file_stops_the_gate_if_the_change_did_not_reach_the_nodes(project, evidence_of):
+    evidence = evidence_of("true")
+    evidence.by_nodes["new"] = {own(evidence, "new", "protocol.py"), write(project.root / "out/any", "text")}
+    with pytest.raises(UsageError) as error:
+        evidence.check_use()
+    assert mentions(str(error.value), "out/any", "kv.c", "--build", IGNORED_FILE)
+    evidence.by_nodes["new"] |= {own(evidence, "new", "kv.c"), own(evidence, "new", "kv.lock")}
+    evidence.check_use()
+    [limitation] = evidence.limitations()
+    assert (limitation.effect, limitation.names) == (Effect.WEAK, ("out/any",))
+
+
+def test_an_ignored_file_is_run_if_the_command_has_nothing_of_the_version(project, evidence_of):
+    evidence = evidence_of()
+    file = write(project.root / "out/any", "text")
+    evidence.by_nodes["new"] = {file}
+    for words in (["python", "-m", "kv"], ["node", "--env-file"], ["out/kv", "--config"]):
+        evidence.add_command([*words, str(file), *(["protocol.py"] if "node" in words else [])])
+    evidence.check_copies()
+    evidence.add_command(["java", "-jar", str(file)])
+    with pytest.raises(UsageError, match="ignores"):
+        evidence.check_copies()
+
+
+def test_versions_share_packages_caches_and_what_the_base_lists(project, evidence_of):
+    write(project.root / ".git/info/exclude", "tools\nnode_modules\n.ruff_cache\nconda\n")
+    project.commit(SERVER, **{IGNORED_FILE: "tools"})
+    git(project.root, "rm", "-r", "--quiet", "kv.c", "kv.lock")
+    project.edit(f"{SERVER}x = 2\n")
+    evidence = evidence_of("true")
+    names = ("tools/etcd", "node_modules/a/b.js", ".ruff_cache/a", "conda/conda-meta/a", "conda/bin/python")
+    evidence.by_nodes["new"] = {own(evidence, "new", "protocol.py")}
+    evidence.by_nodes["new"].update(write(project.root / name) for name in names)
+    evidence.check_copies()
+    evidence.check_use()
+    assert not list(evidence.limitations())
+
+
+def test_a_build_may_install_packages_that_no_node_needs(evidence_of):
+    evidence = evidence_of("mkdir node_modules; cp kv.lock node_modules/lint")
+    evidence.by_nodes["new"] = {own(evidence, "new", "protocol.py")}
+    evidence.check_use()
+    assert [one.names for one in evidence.limitations()] == [("kv.lock",)]
+    assert "kv.lock" in evidence.shared()
+
+
+def test_a_build_may_install_into_a_directory_of_its_own_outside_the_copy(evidence_of, outside):
+    evidence = evidence_of(f'sleep 0.05; to={outside}/$(basename "$PWD"); mkdir $to; cp kv.* protocol.py $to')
+    for version, used in evidence.by_nodes.items():
+        installed = outside / own(evidence, version, "").name
+        used |= {own(evidence, version, "protocol.py"), installed / "kv.lock", installed / "protocol.py"}
+    evidence.check_copies()
+    evidence.check_use()
+    assert not evidence.shared()
+
+
+def test_the_same_images_stop_the_gate_although_the_build_read_the_change(evidence_of):
+    evidence = evidence_of("cat kv.* protocol.py")
+    evidence.has_containers = True
+    evidence.check_use()
+    evidence.has_same_images = True
+    assert "kv.c" in evidence.shared()
+    with pytest.raises(UsageError, match="same images"):
+        evidence.check_use()
+
+
+def stack_evidence(project, copied, *changed, mount=""):
+    """Return the evidence of a stack that copies these paths, after a change to some files."""
+    write(project.root / "src/kv.c", "1")
+    write(project.root / "dist/kv", "1")
+    write(project.root / "node_modules/a.js", "1")
+    files = {"compose.yaml": f"services: {{kv: {{build: ., volumes: [{mount}]}}}}", "kv.conf": "1"}
+    files |= {"Dockerfile": f"FROM base\nCOPY {copied} /app/\n", ".gitignore": "dist\nnode_modules\n"}
+    project.commit(SERVER, **files)
+    for name in changed:
+        write(project.root / name, "# changed")
+    spec = RunSpec(system="compose.yaml", env="docker")
+    [subject] = scope_of("main", [spec], None, Choices(), [], str).subjects
+    return subject.evidence
+
+
+@pytest.mark.needs("compose")
+@pytest.mark.parametrize(
+    ("copied", "mount", "changed", "word"),
+    [
+        ("dist/kv", "", ["src/kv.c"], "dist/kv"),
+        ("kv.conf", "'./dist:/app:ro'", ["src/kv.c", "kv.conf"], "dist/kv"),
+        ("kv.conf", "", ["src/kv.c"], "same images"),
+    ],
+)
+def test_a_stack_reads_only_what_it_copies_or_mounts(project, copied, mount, changed, word):
+    evidence = stack_evidence(project, copied, *changed, mount=mount)
+    assert evidence.shared() == ["src/kv.c"]
+    with pytest.raises(UsageError, match=word):
+        evidence.check_use()
+
+
+@pytest.mark.needs("compose")
+def test_ignored_files_among_a_stacks_sources_matter_only_if_the_base_fails(project):
+    evidence = stack_evidence(project, ".", "src/kv.c", ".dockerignore")
+    evidence.check_use()
+    assert not evidence.shared()
+    assert not list(evidence.limitations())
+    with pytest.raises(UsageError) as error:
+        evidence.check_failed_base()
+    assert mentions(str(error.value), "dist/kv", "--build")
+    assert "node_modules" not in str(error.value)

@@ -17,7 +17,7 @@ from harness.cli.init_gate import FILE
 from harness.errors import UsageError
 from harness.gating.edits import edits
 from harness.gating.real import builds, tested
-from harness.gating.real.changed_files import IGNORED_FILE
+from harness.gating.real.changed_files import IGNORED_FILE, ChangedFiles
 from harness.gating.real.marks import Marks
 from harness.gating.real.runs import Run
 from harness.gating.real.subject import Choices
@@ -26,6 +26,8 @@ from harness.live.processes.process import Binary
 from harness.live.third_party.versioned_program import unused_sources
 from harness.live.third_party.versions import Version
 from harness.planning.spec import RunSpec
+from harness.storage.gate_origin import GATES, record_change
+from harness.storage.store import RUN_FILE, Store
 from harness.systems import embedded
 from tests.command_line import refused
 from tests.harness.gating import projects
@@ -333,3 +335,44 @@ def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
     [command] = [step["run"] for step in steps if "--base" in step.get("run", "")]
     assert all(flag in command for flag in flags)
     assert command.startswith("sudo") == as_root
+
+
+def test_only_what_splitbrain_wrote_into_the_store_is_no_change(project):
+    script("store/store.go")
+    project.commit("")
+    store = Store(project.root / "store")
+    (store.new("kv", 1) / RUN_FILE).touch()
+    record_change(gate := Store(store.root / GATES).new("base", 1), "")
+    for name in (gate / "summary.md", "store/known/kv/lost/known.json", "store/node-data.json", "junit.xml"):
+        script(name)
+    outputs = [store.root, project.root / "junit.xml"]
+    change = scope_of("main", [RunSpec(bin="./kv", env="process")], None, Choices(), outputs, str).change
+    assert ChangedFiles(change, outputs).changed == []
+    added = ["store/kv/kv.go", "store/kv/latest", "store/wal.go"]
+    Path("store/kv/latest").unlink()
+    for name in added:
+        script(name)
+    assert ChangedFiles(change, outputs).changed == added
+
+
+@pytest.mark.parametrize("others", [["src/__init__.py"], [], ["json.py"]])
+def test_a_projects_modules_do_not_hide_pythons(project, others):
+    for name in ("src/json.py", "bin/node.py", *others):
+        script(name)
+    Path("bin/node.py").write_text("import json; print(json.dumps(1))")
+    project.commit("")
+    Path("bin/node.py").write_text("import json; print(json.dumps(2))")
+    assert outputs(*subjects(sys.executable, "-S", "bin/node.py")) == ["1", "2"]
+
+
+def test_a_build_in_a_git_hook_leaves_the_repository_alone(project, monkeypatch):
+    repository = project.root / ".git"
+    before = {path: path.read_bytes() for path in repository.rglob("*") if path.is_file()}
+    for name, path in (("GIT_DIR", ""), ("GIT_INDEX_FILE", "index"), ("GIT_OBJECT_DIRECTORY", "objects")):
+        monkeypatch.setenv(name, str(repository / path))
+    command = "git init -q library && cd library && echo 1 > file && git add file"
+    build = builds.Builder(project.root, command, str).build("the base", {"a": project.root / "protocol.py"})
+    assert "library/.git/index" in build.products
+    assert {path: path.read_bytes() for path in repository.rglob("*") if path.is_file()} == before
+    subjects("./kv")
+    assert "GIT_DIR" not in os.environ  # which the nodes inherit

@@ -11,10 +11,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
-from tests.harness.gating.layouts.kinds import KINDS, SUBMODULE, Kind
+from harness.planning.versions import without_repository
+from tests.harness.gating.layouts import difficult_kinds, kinds
+from tests.harness.gating.layouts.kinds import SUBMODULE, Kind
 
+KINDS = kinds.KINDS | difficult_kinds.KINDS
 SWITCHES = ("source", "configuration", "dependency", "build", "submodule", "client")
 NEW, DELETED, UNIT_TESTS = "new-file", "deleted-file", "unit-tests"
+TOOL = "tool"
+"""the switch of a development tool, which no server adds to its sum"""
 PLUGINS = {"first": 1, "second": 1, "spare": 2}
 """of the base; their sum is even"""
 STOPPED = (1, 2, 254)
@@ -41,21 +46,24 @@ class Cell:
 
     @property
     def expected(self) -> tuple[int, ...]:
+        if self.kind.is_refused:
+            return (254,)
         return STOPPED if self.is_broken else (0,)
 
 
 def _places(kind: Kind) -> list[str]:
+    if kind.places:
+        return list(kind.places)
     named = [name for name in SWITCHES if any(f"@{name}@" in text for text in kind.files.values())]
-    return [*named, NEW, DELETED]
+    return [*named, NEW, DELETED, UNIT_TESTS]
 
 
 CELLS = {
     cell.name: cell
     for name, kind in KINDS.items()
-    for cell in (
-        *(Cell(name, place, is_broken) for place in _places(kind) for is_broken in (True, False)),
-        Cell(name, UNIT_TESTS, is_broken=False),
-    )
+    for place in _places(kind)
+    for cell in (Cell(name, place, is_broken=True), Cell(name, place, is_broken=False))
+    if not (cell.is_broken and place in (UNIT_TESTS, TOOL))
 }
 
 
@@ -72,7 +80,7 @@ class Project:
         self.root = top / "project"
         self.image = f"splitbrain-layouts:{uuid4().hex}"
         self._number = 1 if cell.is_broken else 2
-        self._base: dict[str, object] = dict.fromkeys(SWITCHES, 0) | {
+        self._base: dict[str, object] = dict.fromkeys((*SWITCHES, TOOL), 0) | {
             "top": top,
             "python": Path(sys.executable).resolve(),
             "path": os.environ["PATH"],
@@ -107,7 +115,8 @@ class Project:
         self._write({path: text for path, text in change.items() if text != base.get(path)})
         if self.cell.place == "submodule":
             self.shell(f"cd {SUBMODULE} && {COMMIT} change && git push -q origin HEAD:refs/heads/change")
-        self.shell(f"{COMMIT} change")
+        if self.cell.kind.is_committed:
+            self.shell(f"{COMMIT} change")
         if self.cell.kind.install:
             self.shell(filled(self.cell.kind.install, self._change))
 
@@ -116,7 +125,7 @@ class Project:
             command,
             shell=True,
             cwd=self.root,
-            env=self.variables | variables,
+            env=without_repository(self.variables | variables),
             capture_output=True,
             text=True,
             check=False,

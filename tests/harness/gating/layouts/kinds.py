@@ -42,6 +42,13 @@ class Kind:
     new_file: tuple[str, str] | None = None
     """what a change adds instead of a plugin"""
     in_containers: bool = False
+    places: tuple[str, ...] = ()
+    """the only places in which it is changed, if it is there to show one difficulty"""
+    is_refused: bool = False
+    """whether its set-up is wrong, so that the gate must not pass a harmless change either"""
+    is_committed: bool = True
+    """whether the change is"""
+    store: str = "../store"
 
 
 def server(name: str) -> str:

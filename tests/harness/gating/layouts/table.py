@@ -3,7 +3,7 @@
     python -m tests.harness.gating.layouts.table [REGEX] [--splitbrain PATH] [--at-once N] [--keep DIR] [--control]
 
 A change that breaks every write must be stopped, and a harmless one must pass. The exit code is 1 if a cell is wrong.
-All cells together need git, make, cc, go, cargo, node, Docker Compose and the image splitbrain-base.
+All cells together need git, make, cc, go, cargo, node, npm, Docker Compose and the image splitbrain-base.
 
 ``--control`` checks the table instead of the gate: it builds the working tree and runs ``splitbrain test``, which
 must fail exactly the broken changes. A ``unit-tests`` cell has its base's server, so it shows that the base is valid.
@@ -77,12 +77,13 @@ def run(cell: Cell, top: Path, splitbrain: Path = SPLITBRAIN, *, control: bool =
     """Create a cell's project in the empty directory ``top``, and run the gate on it."""
     project, kind = Project(cell, top), cell.kind
     project.create()
-    flags = [*kind.system, *RUNS, f"--store={top / 'store'}"]
+    flags = [*kind.system, *RUNS, f"--store={(project.root / kind.store).resolve()}"]
     if "--system=client.py" in flags:
         flags.append("--nodes=1")
     if control:
         project.shell(kind.build, SPLITBRAIN_IMAGE=project.image)
-        return _execute(project, [str(splitbrain), "test", *flags], (int(cell.is_broken),))
+        expected = (0, 1) if kind.is_refused else (int(cell.is_broken),)
+        return _execute(project, [str(splitbrain), "test", *flags], expected)
     if kind.build:
         flags.append(f"--build={kind.build}")
     if not kind.in_containers:
