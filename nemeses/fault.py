@@ -55,6 +55,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     An ``after_write`` fault waits until a real cluster acknowledges a write despite the faults that are still active.
     Those last longer by that time, and the rest of the schedule moves with it.
+
+    An ``until_write`` fault is healed only once a real cluster has acknowledged a write since a fault last began or
+    ended. Later faults move with it only if they are ``when_ready``.
     """
 
     start_ms: Milliseconds
@@ -67,6 +70,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     permanent: bool = False
     when_ready: bool = False
     after_write: bool = False
+    until_write: bool = False
     steps: tuple[Step, ...] | None = None
     """for ``step:rounds``: the steps to take; None: the seed chooses them"""
     branches: tuple[Branch, ...] = ()
@@ -82,7 +86,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     @property
     def waits_for_service(self) -> bool:
         """Whether the fault may delay the schedule until the system serves."""
-        return self.when_ready or self.after_write
+        return self.when_ready or self.after_write or self.until_write
 
     @property
     def cue(self) -> str:

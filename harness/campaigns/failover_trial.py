@@ -5,7 +5,8 @@ count as service: a follower may serve reads, or reject a compare-and-set, all t
 
 If the system does not report its leader, the trial targets the node that acknowledged the last write. If no other
 node takes over from it, the recovery time is that of the restart. If a reported leader is never replaced, the
-recovery time is assumed to be at least 8 seconds.
+recovery time is assumed to be at least 8 seconds, unless the groups declare that it may not fail. Such a *fixed
+primary* is away only briefly, and the recovery time is that of its return.
 
 The trial waits up to 90 seconds for a failover, or 10 seconds if the system does not report its leader. If its time
 is limited, a wait for a failover leaves a third of it for the restart. A slow failover is measured only once.
@@ -14,18 +15,20 @@ is limited, a wait for a failover leaves a third of it for the restart. A slow f
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Callable, Container
+from collections.abc import AsyncIterator, Callable, Container, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
 
 import msgspec
 
 from checkers.history import Op
+from checkers.liveness.streaks import only_reads
 from checkers.runs.stats import refused
 from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
+from harness.planning.system_under_test import SystemUnderTest
 from harness.running import phases, requests
 from harness.running.client_threads import Interpreter
 from harness.running.functions import Functions
@@ -39,6 +42,8 @@ UNLED_LIMIT_S = 10.0
 """the limit for a failover if the system reports no leader, and so may have no failover at all"""
 UNLED_RESTART_S = 30.0
 """the limit for the restart of such a system"""
+FIXED_LIMIT_S = 2.0
+"""the limit for a failover that the groups do not promise"""
 REJOIN_S = 15.0
 """how long the next fault waits for the node that the last one hit"""
 SLOW_S = 15.0
@@ -74,6 +79,9 @@ class Recovery(msgspec.Struct):
     history: list[Op] = []
     logs: dict[str, bytes] = {}
     """the end of each node's log, if the caller collects them"""
+    writers: list[str] = []
+    """as from ``writers_in``, before the first fault"""
+    has_fixed_primary: bool = False
 
     @property
     def has_failed(self) -> bool:
@@ -88,6 +96,18 @@ def faults(able: Container[str]) -> list[Fault]:
         for number, (family, shape, target) in enumerate(SHAPES)
         if family in able
     ]
+
+
+def writers_in(history: Iterable[Op], reads: frozenset[str], leader: str | None) -> list[str]:
+    """Return the nodes that acknowledged writes; only the ``leader`` if there is one, as others pass them on."""
+    if leader is not None:
+        return [leader]
+    return sorted({op.node for op in history if op.node and op.type == "ok" and not only_reads(op, reads)})
+
+
+def is_indispensable(system: SystemUnderTest, node: str) -> bool:
+    """Return whether a node is a group of its own, which may not fail."""
+    return any(group.nodes == (node,) and not group.may_fail for group in system.groups)
 
 
 class _Service:
@@ -169,6 +189,7 @@ class FailoverTrial:
             await cluster.sleep_until(cluster.now() + SECOND)  # for the leader to be reported
             latencies = sorted(self._service.latencies)
             found.request_s = latencies[len(latencies) * 9 // 10] / SECOND
+            found.writers = writers_in(self._service.history, planned.workload.reads, cluster.leader())
             for fault in planned.schedule.faults:
                 if found.stalled_s or self._left_s(cluster) <= 2 * (found.restart_s or 0.0):
                     break
@@ -196,7 +217,8 @@ class FailoverTrial:
 
     def _has_time_for_failover(self, cluster: Cluster) -> bool:
         last_s = self.found.failover_s or 0.0
-        return not self.found.waited_s and last_s < min(SLOW_S, self._left_s(cluster) / 4)
+        was_in_vain = self.found.waited_s or self.found.has_fixed_primary
+        return not was_in_vain and last_s < min(SLOW_S, self._left_s(cluster) / 4)
 
     async def _fail_over(self, cluster: Cluster, fault: Fault) -> None:
         service, found = self._service, self.found
@@ -204,7 +226,8 @@ class FailoverTrial:
         found.led |= leader is not None
         hit = leader or str(max(service.served, key=service.served.__getitem__))
         usual_s = UNLED_LIMIT_S if leader is None else LIMIT_S
-        limit_s = min(usual_s, FAILOVER_SHARE * self._left_s(cluster))
+        may_be_fixed = found.writers == [hit] and is_indispensable(self._planned.sut, hit)
+        limit_s = min(FIXED_LIMIT_S if may_be_fixed else usual_s, FAILOVER_SHARE * self._left_s(cluster))
         aimed = msgspec.structs.replace(fault, target=(hit,), shape="explicit")
         async with self._applied(aimed, cluster, fault if leader else aimed):
             # Clients of other nodes may still reach the old leader, so their writes alone show no failover.
@@ -213,11 +236,15 @@ class FailoverTrial:
                 cluster, lambda: not leader or cluster.leader() not in (None, hit), limit_s
             )
             serves = partial(service.serves, cluster.now(), hit)
-            if elected_s is None or await _took_s(cluster, serves, limit_s - elected_s) is None:
-                found.waited_s, found.hurried = limit_s, limit_s < usual_s
-            else:
+            if elected_s is not None and await _took_s(cluster, serves, limit_s - elected_s) is not None:
                 found.failover_s = max(found.failover_s or 0.0, (cluster.now() - since) / SECOND)
-        await self._recover(cluster, cluster.now(), restarted=fault.family == "kill")
+            elif may_be_fixed:
+                found.has_fixed_primary = True
+            else:
+                found.waited_s, found.hurried = limit_s, limit_s < usual_s
+        await self._recover(
+            cluster, cluster.now(), restarted=fault.family == "kill" or found.has_fixed_primary
+        )
         rejoin_s = min(REJOIN_S, self._left_s(cluster) / 2)
         await _took_s(cluster, partial(service.responds, cluster.now(), hit), rejoin_s)
         await cluster.sleep_until(cluster.now() + int(min(2.0, found.failover_s or 0.0) * SECOND))

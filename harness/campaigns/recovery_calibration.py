@@ -158,11 +158,14 @@ def in_words(found: Recovery) -> list[str]:
     times = (("failover", found.failover_s), ("restart", found.restart_s))
     seen = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in times if seconds is not None)
     lines = [f"recovery time: {seen}"] if seen and not found.stalled_s else []
+    if found.has_fixed_primary:
+        lines.append(f"{found.writers[0]} is a fixed primary, so faults are planned by the restart time")
     if found.waited_s:
         hint = "" if found.led else ", or define `leads` in the client file"
         lines.append(
             f"no other node took over within {found.waited_s:.0f} s; if failover takes longer, set "
-            f"--recovery-s{hint}. If the logs show that nodes were not yet voters, make `ready` wait for that"
+            f"--recovery-s{hint}. If the logs show that nodes were not yet voters, make `ready` wait for that. If "
+            'none ever takes over, give the primary a group of its own, as in Group("primary")'
         )
     if found.stalled_s:
         lines.append(

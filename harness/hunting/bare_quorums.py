@@ -13,10 +13,11 @@ from itertools import count, cycle
 
 from msgspec.structs import replace
 
-from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, node_count, recovery_ms
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, RATE, RUN_MS, recovery_ms
 from harness.hunting.first_runs import telling
 from harness.hunting.generate_long_run import enqueuing
 from harness.hunting.recipe import Draft
+from harness.hunting.roles import node_count
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Stream
@@ -72,9 +73,8 @@ def is_possible(space: SearchSpace) -> bool:
     base, system, nodes = space.base, space.system, node_count(space)
     is_free = not (space.nemesis or base.upgrade_from) and space.stated.isdisjoint(SETS)
     has_replicas = min(nodes, base.nodes) >= LIVE_NODES and not (base.groups or system.helpers)
-    tolerated = system.may_fail(nodes) if space.may_lose is None else space.may_lose
     cut = "partition:isolated-node" if minority(nodes) == 1 else "partition:majority"
-    return is_free and has_replicas and tolerated >= minority(nodes) and space.has(cut)
+    return is_free and has_replicas and space.may_fail(nodes) >= minority(nodes) and space.has(cut)
 
 
 def with_handovers(spec: RunSpec, handovers: Iterable[Handover]) -> RunSpec:

@@ -6,7 +6,7 @@ Crashes come first in a run, because a restart would revive a node that an earli
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -15,7 +15,8 @@ from harness.hunting.first_runs import telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.real_state import PassRun
 from harness.hunting.risky_faults import AT_START
-from harness.hunting.space import DRIFT, LIVE_NODES, SearchSpace
+from harness.hunting.roles import Role, aimed_name, node_count, roles, roles_for
+from harness.hunting.space import DRIFT, SearchSpace
 from harness.planning.generated_faults import with_chosen_files
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -117,7 +118,7 @@ class Progress:
         self.tried += len(run.faults)
         if left and left != run.faults:
             self.tried -= len(left)
-            self._waiting.insert(0, PassRun(run.workload, left))
+            self._waiting.insert(0, run._replace(faults=left))
 
 
 def fault_runs(space: SearchSpace) -> list[PassRun]:
@@ -128,22 +129,58 @@ def fault_runs(space: SearchSpace) -> list[PassRun]:
     wanted = space.nemesis or [name for name in space.faults if name not in nemeses.SIMULATED]
     turns += [(best[LOST_WRITES], _usual_variant(space, name)) for name in wanted if name not in covered]
     turns += [(best[STALE_READS], name) for name in _available(space, (STALL,))]
-    return _packed(space, dict.fromkeys(turns))
+    return [_aimed_at_writers(space, run) for run in _packed(space, dict.fromkeys(turns))]
+
+
+def _aimed_at_writers(space: SearchSpace, run: PassRun) -> PassRun:
+    """Aim each of a run's faults at its first role, unless it could also hit all nodes."""
+    simple = [name for name in run.faults if _is_simple(space, name)]
+    narrow = [name for name in simple if "all" not in dict(_parsed(name)[1].targets)]
+    return run._replace(roles={name: role for name in narrow for role in roles_for(space, name)[:1]})
 
 
 def workload_runs(space: SearchSpace, names: Iterable[str]) -> list[PassRun]:
     """Return one run for each of these workloads, with a crash and a partition if both fit."""
     faults = [*_available(space, CRASH), *_available(space, ISOLATION)]
     faults = faults or [run.faults[0] for run in fault_runs(space)[:1]]
-    return [run for name in names for run in _packed(space, [(name, fault) for fault in faults])[:1]]
+    runs = [run for name in names for run in _packed(space, [(name, fault) for fault in faults])[:1]]
+    return [_aimed_at_writers(space, run) for run in runs]
 
 
 def untried_run(space: SearchSpace, tried: Container[str], draws: Stream) -> PassRun | None:
-    """Return a run like those of the pass, with other variants than the ``tried`` ones; None if there are none."""
-    variants = (variant for name, some in space.faults.items() if name in SHARING for variant in some)
-    untried = draws.shuffle([variant for variant in variants if variant not in tried])
+    """Return a run like those of the pass, with variants or roles that are not ``tried``; None if there are none.
+
+    Variants that have had no run come first, then the others' first roles, then their second ones.
+    """
+    ranks: dict[str, int] = {}
+    aims: dict[str, Role] = {}
+    for variant in sharing_variants(space):
+        possible = roles_for(space, variant) if _can_share(space, variant) else []
+        if left := [role for role in possible if aimed_name(variant, role) not in tried]:
+            aims[variant] = left[0]
+            ranks[variant] = possible.index(left[0])
+        if variant not in tried:
+            ranks[variant] = -1
+    untried = sorted(draws.shuffle(list(ranks)), key=ranks.__getitem__)
     workload = draws.choice(telling(space.workloads))
-    return next(iter(_packed(space, [(workload, variant) for variant in untried])), None)
+    runs = _packed(space, [(workload, variant) for variant in untried])
+    return runs[0]._replace(roles=aims) if runs else None
+
+
+def sharing_variants(space: SearchSpace) -> list[str]:
+    return [variant for name, variants in space.faults.items() if name in SHARING for variant in variants]
+
+
+def aimed_variants(space: SearchSpace, spec: RunSpec) -> dict[str, str]:
+    """Return the names of a run's variants at the roles that they are aimed at, each with its variant."""
+    faults = [(f"{fault.family}:{fault.shape}", fault) for fault in spec.faults]
+    return {
+        aimed_name(variant, role): variant
+        for variant, fault in faults
+        if _is_simple(space, variant)
+        for role in roles_for(space, variant)
+        if role.is_hit_by(fault)
+    }
 
 
 def _available(space: SearchSpace, variants: Sequence[str]) -> list[str]:
@@ -164,11 +201,6 @@ def _parsed(variant: str) -> tuple[Family, Shape]:
     family, shape = nemeses.parse(variant)
     assert shape is not None
     return family, shape
-
-
-def node_count(space: SearchSpace) -> int:
-    is_fixed = "nodes" in space.stated or space.base.groups
-    return space.base.nodes if is_fixed else max(LIVE_NODES, space.system.nodes_min)
 
 
 def _can_share(space: SearchSpace, name: str) -> bool:
@@ -241,7 +273,7 @@ def _wait_ms(spec: RunSpec) -> int:
 def waiting_s(spec: RunSpec) -> float:
     """Estimate by how much a run's main phase outlasts its time limit, because its faults wait for service."""
     after_heals_ms = sum(fault.when_ready for fault in spec.faults) * _wait_ms(spec)
-    under_faults_ms = sum(fault.after_write for fault in spec.faults) * recovery_ms(spec)
+    under_faults_ms = sum(fault.after_write or fault.until_write for fault in spec.faults) * recovery_ms(spec)
     return (after_heals_ms + under_faults_ms) / 1000
 
 
@@ -261,7 +293,7 @@ def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
     if node_count(space) > 1:  # these restart slowly, and a second outage could hide what the first has lost
         repeats = 1
     names = sorted(run.faults * max(1, repeats), key=lambda name: LIFE not in _parsed(name)[0].takes)
-    faults = list(_in_turn(space, usual.member_names(), names, Streams(seed).stream(RECIPE)))
+    faults = list(_in_turn(space, usual.member_names(), names, run.roles, Streams(seed).stream(RECIPE)))
     faults = with_chosen_files(faults, space.system, Streams(seed))
     # One fault without an effect does not waste the run. The hunt lists it as untested.
     checker = {"any_fault": True, **usual.options.get("checker", {})}
@@ -285,7 +317,7 @@ def _usual_run(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
 
 
 def _in_turn(
-    space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], draws: Stream
+    space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], aims: Mapping[str, Role], draws: Stream
 ) -> Iterator[Fault]:
     start_ms = FIRST_MS
     unsynced_ms = UNSYNCED_MS if len(nodes) > 1 and "time_limit" not in space.stated else 0
@@ -296,8 +328,10 @@ def _in_turn(
             unsynced_ms = 0
         [fault] = single(family.name, shape, Slot(start_ms, _length_ms(space, name), nodes, draws))
         if name == STALL:
-            target = "leader" if space.system.has_leader else "one"
+            target = roles(space)[0].target(draws)
             fault = replace(fault, target=target, parameters={"delay_us": 1000 * _stall_ms(space)})
+        if name in aims:
+            fault = replace(fault, target=aims[name].target(draws))
         if not space.system.has_leader and name not in space.nemesis:
             fault = without_leader(family, fault, len(nodes))
         yield replace(fault, when_ready=True)

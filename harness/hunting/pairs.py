@@ -2,31 +2,36 @@
 
 The first fault provokes a *moment*: an election, a failed write, or a renamed file such as a snapshot. The second one
 has that moment as its trigger, so it needs no knowledge of the system's timing. It crashes a node or all of them, or
-it forces a change of the leader.
+it forces a change of the leader. A first fault on any one node is aimed at each role in turn (roles.py).
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import product
+from itertools import cycle
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.hunting.first_pass import CALM_MS, CRASH_MS, OTHER_MS, RUN_MS, node_count, paced, recovery_ms
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, OTHER_MS, RUN_MS, paced, recovery_ms
 from harness.hunting.first_runs import telling
 from harness.hunting.generate_long_run import enqueuing
 from harness.hunting.recipe import Draft
+from harness.hunting.roles import ANY, LEADER, Role, has_elections, node_count, roles
+from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from nemeses.family import NEW_LEADER
-from nemeses.fault import DISK_ERROR, DISK_EVENT, RENAME, Fault, Trigger
+from nemeses.fault import DISK_ERROR, DISK_EVENT, RENAME, Fault, Target, Trigger
 from nemeses.schedule import outlasting_ms
 
 RECIPE = "pairs"
 SETS = ("time_limit",)
 DELAYS_MS = (0, 0, 30, 300)
 """how long after its moment the second fault comes"""
+RETURNS_ONE_IN = 4
+"""Of so many new leaders that crash, one returns by the clock. The others stay down until a successor has served."""
 
 Aimed = tuple[str, str]
 """a fault variant and its target"""
@@ -40,17 +45,30 @@ class Moment(NamedTuple):
     seconds: Sequence[Aimed]
 
 
+class Pair(NamedTuple):
+    """The first fault's variant and role, and the second fault with its trigger."""
+
+    first: str
+    role: Role
+    second: Aimed
+    trigger: Trigger
+
+    @property
+    def name(self) -> tuple[str, ...]:
+        return self.first, self.role.name, self.second[0]
+
+
 _DEPOSING = (("partition:isolated-leader", "leader"), ("kill:leader", "leader"), ("pause:leader", "leader"))
 _POWER_LOSSES = (("power-loss:all", "all"), ("power-loss:one", "one"))
-_DISK_ERRORS = tuple(product(("disk:failed-sync", "disk:full"), ("leader", "one")))
+_DISK_ERRORS = (("disk:failed-sync", "one"), ("disk:full", "one"))
 ELECTION = Moment(
     Trigger("role", NEW_LEADER),
     _DEPOSING,
     (
+        ("kill:leader", "leader"),
         ("power-loss:all", "all"),
         ("power-loss:leader", "leader"),
         ("kill:all", "all"),
-        ("kill:leader", "leader"),
     ),
 )
 FAILED_WRITE = Moment(Trigger(DISK_EVENT, DISK_ERROR), _DISK_ERRORS, (*_POWER_LOSSES, *_DEPOSING))
@@ -65,8 +83,7 @@ def moments(draft: Draft) -> list[Moment]:
     space = draft.space
     if space.nemesis or space.base.upgrade_from:
         return []
-    sees_disk = space.system.adapter is not None
-    has_elections = space.system.has_leader and node_count(space) > 1
+    has_leader = space.system.has_leader and node_count(space) > 1
     unavailable = draft.hunt.barred | draft.hunt.unproven
 
     def allowed(faults: Sequence[Aimed]) -> list[Aimed]:
@@ -74,10 +91,12 @@ def moments(draft: Draft) -> list[Moment]:
             (variant, target)
             for variant, target in faults
             if space.has(variant) and variant.partition(":")[0] not in unavailable
-            if has_elections or target != "leader"
+            if has_leader or target != "leader"
         ]
 
-    possible = (ELECTION, FAILED_WRITE, RENAMED_FILE) if sees_disk else (ELECTION,)
+    possible = [ELECTION] if has_elections(space) else []
+    if space.system.adapter is not None:
+        possible += [FAILED_WRITE, RENAMED_FILE]
     limited = (Moment(one.trigger, allowed(one.firsts), allowed(one.seconds)) for one in possible)
     return [one for one in limited if one.firsts and one.seconds]
 
@@ -90,10 +109,14 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     spec = replace(space.base, seed=draft.streams.seed, workload=draws.choice(telling(space.workloads)))
     spec = paced(space, space.unless_stated(spec, nodes=node_count(space)), draws)
     failover_ms = outlasting_ms(recovery_ms(spec)) if spec.nodes > 1 else OTHER_MS
+    tries = draft.hunt.pairs.copy()
+    turns = cycle(draws.shuffle(possible))
     faults: list[Fault] = []
     end_ms = 0
     while end_ms + 2 * failover_ms < RUN_MS or not faults:
-        faults += _pair(draws.choice(possible), end_ms + CALM_MS, failover_ms, draws)
+        pair = _least_tried(space, next(turns), tries)
+        tries[pair.name] += 1
+        faults += _faults(space, pair, end_ms + CALM_MS, failover_ms, draws)
         end_ms = max(fault.end_ms for fault in faults)
     # A moment that never comes does not waste the run.
     options = {**spec.options, "checker": {"any_fault": True, **spec.options.get("checker", {})}}
@@ -101,21 +124,45 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     return enqueuing(spec)
 
 
-def _pair(moment: Moment, start_ms: int, failover_ms: int, draws: Stream) -> Iterator[Fault]:
+def planned_in(space: SearchSpace, spec: RunSpec) -> Iterator[tuple[str, ...]]:
+    """Yield the name of each pair in a run of this recipe."""
+    for first, second in zip(spec.faults[::2], spec.faults[1::2], strict=False):
+        role = next((role for role in roles(space) if role.is_hit_by(first)), LEADER)
+        yield f"{first.family}:{first.shape}", role.name, f"{second.family}:{second.shape}"
+
+
+def _least_tried(space: SearchSpace, moment: Moment, tries: Counter[tuple[str, ...]]) -> Pair:
+    """Return the first of a moment's least tried pairs, in the order of the roles and then of the second faults."""
+    ordered = [
+        Pair(first, role, second, moment.trigger)
+        for role in roles(space)
+        for second in moment.seconds
+        for first, target in moment.firsts
+        if target == ANY.name or role == LEADER
+    ]
+    return min(ordered, key=lambda pair: tries[pair.name])
+
+
+def _faults(
+    space: SearchSpace, pair: Pair, start_ms: int, failover_ms: int, draws: Stream
+) -> Iterator[Fault]:
     # The first fault ends before the second one, or outlasts it.
     stop_ms = start_ms + failover_ms + draws.choice((0, OTHER_MS))
-    first = _fault(draws.choice(moment.firsts), start_ms, stop_ms)
-    second = draws.choice(moment.seconds)
+    yield replace(_fault(pair.first, pair.role.target(draws), start_ms, stop_ms), when_ready=True)
     # A fault on the leader has to outlast a failover. All other second faults are crashes.
-    hold_ms = failover_ms if second in _DEPOSING else CRASH_MS
-    trigger = replace(moment.trigger, delay_ms=draws.choice(DELAYS_MS), hold_ms=hold_ms)
+    hold_ms = failover_ms if pair.second in _DEPOSING else CRASH_MS
+    trigger = replace(pair.trigger, delay_ms=draws.choice(DELAYS_MS), hold_ms=hold_ms)
     # A node catches up once the first fault has healed.
     from_ms = stop_ms if trigger.where == RENAME else start_ms
-    yield replace(first, when_ready=True)
-    yield replace(_fault(second, from_ms, from_ms + failover_ms), trigger=trigger)
+    variant, target = pair.second
+    second = replace(_fault(variant, target, from_ms, from_ms + failover_ms), trigger=trigger)
+    hits_new_leader = pair.trigger == ELECTION.trigger and target == LEADER.name
+    if hits_new_leader and space.may_fail(node_count(space)) and draws.below(RETURNS_ONE_IN):
+        # The leader's return would repair what keeps the others from serving. They include the first fault's node.
+        second = replace(second, stop_ms=stop_ms + CRASH_MS, until_write=True)
+    yield second
 
 
-def _fault(aimed: Aimed, start_ms: int, stop_ms: int) -> Fault:
-    variant, target = aimed
+def _fault(variant: str, target: Target, start_ms: int, stop_ms: int) -> Fault:
     family, _, shape = variant.partition(":")
     return Fault(start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target=target)

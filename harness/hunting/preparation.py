@@ -31,6 +31,7 @@ from harness.hunting.space import (
     measured,
     search_space,
     with_lead,
+    with_writers,
     without_power_losses,
 )
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
@@ -143,6 +144,8 @@ def prepare(
             space = measured(space, say, time.monotonic() + waiting_s)
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
+    if not space.writers:  # the recovery time was not measured
+        space = with_writers(space, trials.writers)
     least_s = max(GROWTH_HUNT_S, GROWTH_HUNT_RECOVERIES * (space.base.recovery_s or 0.0))
     is_long = least_s <= time_s < math.inf and (runs is None or runs >= GROWTH_HUNT_RUNS)
     large_values_s = LARGE_VALUES_SHARE * time_s if is_long and large_value_trial.is_wanted(space) else 0.0

@@ -18,6 +18,8 @@ from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
 LONGER, VARIANTS, FAULTS = "longer", "variants", "faults"
+PAIRS_AFTER = 2
+"""how many runs of the first pass begin before the first pairs, if the hunt has time to spare"""
 ISOLATION_ONE_IN = 3
 """while other workloads await their first load run, one load run in this many still tests isolation"""
 
@@ -117,6 +119,17 @@ def _may_wait_long(draft: Draft) -> bool:
     return after_first_pass(draft) and bool(guest_runs.outages(draft.space))
 
 
+def _may_pair(draft: Draft) -> bool:
+    hunt = draft.hunt
+    return after_first_pass(draft) or (hunt.has_spare_time and hunt.runs[first_pass.RECIPE] >= PAIRS_AFTER)
+
+
+def _variants_share_ppm(draft: Draft) -> int:
+    """Return half the share once only further roles are left."""
+    is_covered = draft.hunt.variants.issuperset(first_pass.sharing_variants(draft.space))
+    return 200_000 if is_covered else 400_000
+
+
 def _may_vary(draft: Draft) -> bool:
     return after_first_pass(draft) and not draft.space.nemesis
 
@@ -135,12 +148,12 @@ def _faults(draft: Draft, _: Stream) -> RunSpec:
 
 _FIRST = (
     Recipe(load.LOAD, _load, _load_share_ppm, _may_load),
+    Recipe(pairs.RECIPE, pairs.paired_run, 300_000, _may_pair, pairs.SETS),
     Recipe(first_pass.RECIPE, _first_pass, applies=lambda draft: not after_first_pass(draft)),
 )
 _LATER = (
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
-    Recipe(pairs.RECIPE, pairs.paired_run, 300_000, after_first_pass, pairs.SETS),
     Recipe(guest_runs.RECIPE, guest_runs.long_outage_run, 200_000, _may_wait_long, guest_runs.SETS),
     Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 500_000, _may_hand_over),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
@@ -149,5 +162,5 @@ _LATER = (
     Recipe(FAULTS, _faults),
 )
 RECIPES = (*_FIRST, *_LATER)
-OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, 400_000, _may_vary), *_LATER)
+OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, _variants_share_ppm, _may_vary), *_LATER)
 """A change may break the handling of any fault, and random runs reach few variants within a gate's budget."""

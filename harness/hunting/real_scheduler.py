@@ -22,7 +22,7 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families
 from harness.campaigns.side_by_side import RECENT, saturates
-from harness.hunting import first_pass, guest_runs, large_value_trial, load, sweeps
+from harness.hunting import first_pass, guest_runs, large_value_trial, load, pairs, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.maintenance import MaintenanceTurns
@@ -52,6 +52,8 @@ RUNS_PER_LOAD_RUN = 4
 """if the user limits the number of runs, at most one in this many is a load run"""
 SECOND_START_S = 60.0
 """how long a cluster has to start under a fault family under which it has failed to start once"""
+PASS_SHARE = 1 / 3
+"""pairs run beside the first pass only while the rest of it needs at most this share of the time that is left"""
 SHORTEST_RUN_S = 3.0
 LARGE_VALUES = "large-values"
 """the name of the job that tries them"""
@@ -137,6 +139,7 @@ class RealScheduler(Scheduler):
         state.barred = self._risky.barred()
         state.is_saturated = self.clusters.is_saturated or not self._goal.may_saturate()
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
+        state.has_spare_time = self._bounds.runs is None and self._pass_s() <= PASS_SHARE * room_s
         self._pass.prefer(self._can_begin)
         for seed in range(self._next_seed, self._next_seed + SKIPS_MAX):
             is_barred = False
@@ -150,6 +153,11 @@ class RealScheduler(Scheduler):
                 break
         return None
 
+    def _pass_s(self) -> float:
+        """Estimate the time for the runs of the first pass that have not begun."""
+        specs = (first_pass.spec_of(self.space, run, self._next_seed) for run in self._state.waiting)
+        return sum(map(self.expected_s, specs)) / self.clusters.limit
+
     def _can_begin(self, run: PassRun) -> bool:
         spec = first_pass.spec_of(self.space, run, self._next_seed)
         return self._risky.allow(spec) and self._state.spare_s(spec) >= 0
@@ -158,12 +166,14 @@ class RealScheduler(Scheduler):
         spec, state = run.spec, self._state
         self._turns[spec.workload, saturates(spec)] += 1
         state.workloads[run.recipe].append(spec.workload)
-        state.variants.update(spec.disturbances())
+        state.variants.update(spec.disturbances(), first_pass.aimed_variants(self.space, spec))
         state.spent_s[run.recipe] += self.expected_s(spec)
         if saturates(spec):
             state.spent_s[run.recipe] += spec.time_limit * (self.clusters.limit - 1)
         if run.recipe == first_pass.RECIPE:
             self._pass.begin(run.number)
+        elif run.recipe == pairs.RECIPE:
+            state.pairs.update(pairs.planned_in(self.space, spec))
         elif run.recipe == LONGER:
             state.too_short.remove(spec.workload)
         self._next_seed = spec.seed + 1
@@ -238,7 +248,9 @@ class RealScheduler(Scheduler):
         if entry.use and not saturates(job.spec):  # that was counted when it began
             self._state.spent_s[job.planned.recipe] += self.clusters.displaced_s(entry.use)
         effective = [name for name, faults in entry.shapes.items() if faults.effective]
-        self._state.count_variants(job.spec.disturbances(), effective)
+        aimed = first_pass.aimed_variants(self.space, job.spec)
+        effective += [name for name, variant in aimed.items() if variant in effective]
+        self._state.count_variants([*job.spec.disturbances(), *aimed], effective)
         return super().run_ended(job, entry)
 
     def _learn_expiry(self, job: Job) -> None:

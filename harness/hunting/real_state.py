@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from harness.hunting.roles import Role
 from harness.hunting.run_length import Expiry
 from harness.planning.spec import RunSpec
 
@@ -15,10 +16,11 @@ VARIANT_TRIES = 3
 
 
 class PassRun(NamedTuple):
-    """A run of the first pass: its workload, and the names of its faults."""
+    """A run of the first pass: its workload, the names of its faults, and the roles at which some are aimed."""
 
     workload: str
     faults: tuple[str, ...]
+    roles: Mapping[str, Role] = {}
 
     @property
     def types(self) -> set[str]:
@@ -35,11 +37,15 @@ class RealState:
     """recipe -> the expected time of its runs. A main phase that saturates the machine counts for all clusters"""
     waiting: list[PassRun] = field(default_factory=list)
     """the runs of the first pass that have not begun"""
+    has_spare_time: bool = False
+    """whether those would begin in good time even beside other runs"""
     variants: set[str] = field(default_factory=set)
-    """the fault variants that have taken effect, are in a run now, or have had their tries"""
+    """the fault variants that have taken effect, are in a run now, or have had their tries; also at each role"""
     effective: set[str] = field(default_factory=set)
     misses: Counter[str] = field(default_factory=Counter)
     """fault variant -> in how many runs it had no effect"""
+    pairs: Counter[tuple[str, ...]] = field(default_factory=Counter)
+    """how often each pair of faults was planned"""
     expiries: dict[str, Expiry] = field(default_factory=dict)
     too_short: list[str] = field(default_factory=list)
     """the workloads whose last run ended before their locks or leases could expire"""

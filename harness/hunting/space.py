@@ -11,7 +11,7 @@ from textwrap import shorten
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.failover_trial import Recovery
+from harness.campaigns.failover_trial import Recovery, is_indispensable
 from harness.campaigns.hunt_coverage import POINT_FAULTS, SHORT, ShortRuns, Tried, add_counts
 from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.leads import Lead
@@ -54,6 +54,7 @@ FULL_COW = f"disk:{disk.FULL_COW}"
 TAMPER = "byzantine:tamper"
 UNCLAIMED = "the system does not claim to tolerate that"
 SKIPPED = "the promise `skip_faults` leaves that out"
+FIXED_PRIMARY = "the groups declare that the primary may not fail, so no other node takes over"
 NO_FILES = "no node wrote to SPLITBRAIN_DATA while it served the trials"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
@@ -95,6 +96,10 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """the protocol's settings that many short runs should vary, because a change reads them"""
     stores_large_values: bool = False
     """whether a third-party system is known to do so"""
+    writers: tuple[str, ...] = ()
+    """the nodes that acknowledged writes before the first fault, or only the leader if the system reported one"""
+    has_fixed_primary: bool = False
+    """whether that is one node, which no other replaces"""
 
     @cached_property
     def system(self) -> SystemUnderTest:
@@ -108,6 +113,10 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     def has(self, variant: str) -> bool:
         """Return whether runs may have a fault variant, such as ``kill:leader``."""
         return variant in self.faults.get(variant.partition(":")[0], ())
+
+    def may_fail(self, nodes: int) -> int:
+        """Return how many of so many nodes the system says, or was seen, to do without."""
+        return self.system.may_fail(nodes) if self.may_lose is None else self.may_lose
 
     def skips(self, variant: str) -> bool:
         """Return whether the promise ``skip_faults`` leaves out a fault variant, or its whole type."""
@@ -244,6 +253,20 @@ def without_power_losses(space: SearchSpace) -> SearchSpace:
         return space
     missing = {name: obstacle for name, obstacle in space.missing.items() if name != "power-loss"}
     return replace(space, faults=faults, missing=missing, unfit={"power-loss": NO_FILES} | space.unfit)
+
+
+def with_writers(space: SearchSpace, writers: Sequence[str], *, fails_over: bool = False) -> SearchSpace:
+    """Note the ``writers``. A fixed primary gets no variant that waits for a new leader, unless the user names it."""
+    space = replace(space, writers=tuple(writers))
+    if fails_over or len(writers) != 1 or not is_indispensable(space.system, writers[0]):
+        return space
+    shapes = {name: nemeses.parse(name)[1] for variants in space.faults.values() for name in variants}
+    moot = [
+        name for name, shape in shapes.items() if shape and shape.succession and name not in space.nemesis
+    ]
+    faults = {family: [name for name in names if name not in moot] for family, names in space.faults.items()}
+    unfit = space.unfit | dict.fromkeys(moot, FIXED_PRIMARY)
+    return replace(space, faults=faults, unfit=unfit, has_fixed_primary=True)
 
 
 def _wanted(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:
@@ -411,7 +434,7 @@ def calibrated(
         )
     fails_over = found.failover_s is not None and not found.waited_s
     return replace(
-        space,
+        with_writers(space, found.writers, fails_over=found.failover_s is not None),
         base=replace(space.base, recovery_s=found_s),
         may_lose=None if space.may_lose is None else int(fails_over),
     )
@@ -497,7 +520,7 @@ def tried(
             if (shape := chosen_by.get(recorded, recorded)) in effective:
                 effective[shape] += counts.effective
     others = _untested_by(short) if short is not None else []
-    if changes and not any(changes):
+    if changes and not any(changes) and not space.has_fixed_primary:
         others.append("a leader change")
     notes = [
         *_unreached(space, judged, effective, decided),

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from checkers.history import Op
 from checkers.record import Record
 from checkers.result import UNREADABLE, Result, merge
+from harness.campaigns.failover_trial import writers_in
 from harness.campaigns.leads import Lead, last_logs
 from harness.campaigns.side_by_side import is_timing
 from harness.diagnosis.run_summary import why
@@ -82,6 +83,8 @@ class Trials(msgspec.Struct, kw_only=True):
     """the failures of workloads that the system serves"""
     wrote_files: bool = False
     """whether a ``--bin`` node changed its data directory while it served"""
+    writers: list[str] = []
+    """the nodes that acknowledged the last trial's writes, or only the leader"""
     logs: dict[str, bytes] = {}
     """the end of each node's log on the last cluster"""
 
@@ -126,6 +129,7 @@ def try_on_one_cluster(
                     trials.leads.append(leads[-1])
                 trials.expiries[workload] = Expiry().updated(recorder.ops)
                 trials.latency_s = max(trials.latency_s, _latency_s(recorder.ops))
+                trials.writers = writers_in(recorder.ops, planned.workload.reads, cluster.leader())
                 trials.pending.remove(workload)
                 trials.served.append(workload)
                 if finish is not None and await finish(planned, cluster):

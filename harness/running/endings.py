@@ -131,7 +131,7 @@ def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
         return None
     if not any(fault.waits_for_service for fault in planned.schedule.faults):
         return None
-    if any(fault.after_write for fault in planned.schedule.faults):
+    if any(fault.after_write or fault.until_write for fault in planned.schedule.faults):
         # The heal would end the outage, and nodes that say they are not ready have three allowances.
         return AwaitedWrite(reads, 2 * write_patience_ns(planned))
     return AwaitedWrite(reads, write_patience_ns(planned))

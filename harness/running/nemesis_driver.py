@@ -368,6 +368,8 @@ class NemesisDriver:
             start = self._note(fault, value | ({"since": since} if since < begun else {}))
             await self._watch.sleep_until(self._runtime, stop_ns(begun))
             await self._outlast_waits(number, fault)
+            if fault.until_write and not self._why_stuck:
+                await self._await_calls(self._runtime.now(), serving_ns=0)
             until = self._runtime.now()
         await view.close()
         # A triggered fault waits out its length while its context exits, so its healing begins later.

@@ -1,8 +1,9 @@
 """Injects ``step:sweep``: crashes nodes at the least tried crash points, one after another in the same cluster.
 
-After each crash the sweep waits until the cluster acknowledges writes again. It then takes the first point that is
-*due*. An untried point is due first, and the others later the more often they were tried. Frequent points thus take
-turns, and leave ever more time for rare ones such as a snapshot.
+After each crash the sweep waits until the cluster acknowledges writes again. If the crashed node has served as a
+follower, it must serve again too, because the next crash could repair it. The sweep then takes the first point that
+is *due*. An untried point is due first, and the others later the more often they were tried. Frequent points thus
+take turns, and leave ever more time for rare ones such as a snapshot.
 
 Some work begins only after many writes since the last start, such as a compaction. Once the frequent points have had
 their tries, the sweep therefore alternates with *calm* waits, in which it leaves the nodes alone unless they reach an
@@ -84,6 +85,8 @@ class Sweep:
         self._nth = 1
         self._is_calm = False
         self._busy_until_ms = fault.start_ms + BUSY_MS
+        self._position = len(ops)
+        self._serving_followers: set[str | None] = set()
 
     async def run(self) -> None:
         """Crash nodes until the sweep's time is over, and return once all of them have been restarted."""
@@ -107,7 +110,11 @@ class Sweep:
             due_ms = self._armed_ms + wait_ms(self._rank(point), calm=self._is_calm)
             return self._hold_nth(arrival, due_ms) if self._crashes.now_ms() >= due_ms else "ignore"
 
-        held = await self._port.hold(decide, partial(self._crashes.is_over, self._fault))
+        def is_over() -> bool:
+            self._new_successes()
+            return self._crashes.is_over(self._fault)
+
+        held = await self._port.hold(decide, is_over)
         if held is not None and self._rank(self._point(held)) >= len(HOLDS_MS):
             if self._is_calm:
                 self._busy_until_ms = self._crashes.now_ms() + BUSY_MS
@@ -122,27 +129,41 @@ class Sweep:
         """
         self._arm()
         heard: dict[Point, None] = {}
-        position, writes = len(self._ops), 0
+        self._position, writes = len(self._ops), 0
+        must_serve = node in self._serving_followers
 
         def decide(arrival: Arrival) -> Answer:
             if (point := self._known(arrival)) is None:
                 return "ignore"
             heard[point] = None
-            is_back = RECOVERY not in (arrival.role, self._port.role(node))
+            is_back = not must_serve and RECOVERY not in (arrival.role, self._port.role(node))
             is_new = is_back and not _is_log(point) and not self._tally.crashes(point, self._how)
             return self._hold_nth(arrival, self._armed_ms) if is_new or point == self._aim else "ignore"
 
         def has_recovered() -> bool:
-            nonlocal position, writes
-            if self._port.role(node) != RECOVERY or self._crashes.now_ms() - self._armed_ms > RESTART_MS:
-                writes += sum(op.type == "ok" and op.f not in self._reads for op in self._ops[position:])
-            position = len(self._ops)
+            nonlocal must_serve, writes
+            successes, has_started = self._new_successes(), self._port.role(node) != RECOVERY
+            is_overdue = self._crashes.now_ms() - self._armed_ms > RESTART_MS
+            if has_started and any(op.node == node for op in successes):
+                must_serve = False
+            if must_serve and is_overdue:
+                self._serving_followers.discard(node)
+            if (has_started and not must_serve) or is_overdue:
+                writes += sum(op.f not in self._reads for op in successes)
             return writes >= WRITES or self._crashes.is_over(self._fault)
 
         held = await self._port.hold(decide, has_recovered)
         if held is None or self._port.role(node) != RECOVERY:
             self._recovery = list(heard)
         return held
+
+    def _new_successes(self) -> list[Op]:
+        """Return the operations that have succeeded since the last call, and note which followers served them."""
+        successes = [op for op in self._ops[self._position :] if op.type == "ok"]
+        self._position = len(self._ops)
+        nodes = {op.node for op in successes}.intersection(self._cluster.nodes)
+        self._serving_followers.update(node for node in nodes if node and self._port.role(node) == FOLLOWER)
+        return successes
 
     def _arm(self) -> None:
         self._tally.refresh()

@@ -67,11 +67,13 @@ def test_runs_of_untried_variants_reach_each_one_and_then_end(stated):
     )
     wanted = {variant for name in first_pass.SHARING for variant in space.faults.get(name, ())}
     tried = set()
-    for seed in range(len(wanted)):
+    for seed in range(2 * len(wanted)):
         if run := first_pass.untried_run(space, tried, Streams(seed).stream("test")):
-            assert tried.isdisjoint(run.faults)
-            tried.update(make_plan(first_pass.spec_of(space, run, seed)).spec.disturbances())
-    assert wanted <= tried
+            spec = make_plan(first_pass.spec_of(space, run, seed)).spec
+            assert tried.isdisjoint(first_pass.aimed_variants(space, spec))
+            assert wanted <= tried or run.faults[0] not in tried
+            tried.update(spec.disturbances(), first_pass.aimed_variants(space, spec))
+    assert wanted | {"disk:full at leader", "disk:full at follower"} <= tried
     assert run is None
 
 

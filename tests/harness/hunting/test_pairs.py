@@ -21,15 +21,19 @@ RAFT = SearchSpace(RunSpec(env="process", nodes=3, recovery_s=1.0), ["register"]
 ETCD = replace(RAFT, base=replace(RAFT.base, system="etcd"))
 
 
-def drawn(space, seed, unproven=()):
+def drawn(space, seed, unproven=(), earlier=()):
     draft = Draft(space, Streams(seed), None)
+    draft.hunt.pairs.update(earlier)
     draft.hunt.unproven = set(unproven)
     return pairs.paired_run(draft, Streams(seed).stream("test"))
 
 
 def pairs_of(space, **state):
+    earlier = []
     for seed in range(40):
-        faults = drawn(space, seed, **state).faults
+        spec = drawn(space, seed, earlier=earlier, **state)
+        earlier += pairs.planned_in(space, spec)
+        faults = spec.faults
         yield from zip(faults[::2], faults[1::2], strict=True)
 
 

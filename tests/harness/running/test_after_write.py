@@ -60,3 +60,18 @@ def test_faults_that_wait_for_one_another_still_end(tmp_path):
     spec = RunSpec(nodes=5, seed=1, rate=1, time_limit=6, faults=schedule)
     execute(make_plan(spec), tmp_path, report=False)
     assert [fault for fault in faults(list(read(tmp_path / "history.jsonl"))) if fault.stop]
+
+
+@pytest.mark.parametrize(("target", "verdict"), [("leader", "valid"), (("n0", "n1"), "invalid")])
+def test_a_crash_lasts_until_the_others_have_written_or_have_had_the_time(tmp_path, target, verdict):
+    crash = Fault(
+        start_ms=1500, stop_ms=1550, family="kill", shape="explicit", target=target, until_write=True
+    )
+    options = {"checker": {"may_fail": 2}}
+    spec = RunSpec(nodes=4, seed=1, rate=30, time_limit=2, faults=[crash], options=options)
+    outcome = execute(make_plan(spec), tmp_path, report=False)
+    history = list(read(tmp_path / "history.jsonl"))
+    [kill] = faults(history)
+    served = [op for op in history[kill.start.index : kill.stop.index] if op.type == "ok"]
+    assert outcome.verdict == verdict
+    assert bool(served) == (verdict == "valid") == (kill.stop.time - kill.start.time < 5 * SECOND)
