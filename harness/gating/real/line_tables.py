@@ -25,9 +25,12 @@ FIRST_WITH_ENTRY_ZERO = 5
 class Table:
     """What one program has of the wanted lines."""
 
+    program: Path
     breakpoints: list[Breakpoint] = field(default_factory=list)
     sources: set[str] = field(default_factory=set)
     """the wanted files that it names"""
+    lines: set[Statement] = field(default_factory=set)
+    """the lines of those files that have instructions, even if no statement begins there"""
     loader: str = ""
     """the dynamic loader that it asks for"""
     is_library: bool = False
@@ -53,15 +56,17 @@ def read(program: Path, names: Mapping[str, str], numbers: Mapping[Statement, in
     with program.open("rb") as file:
         elf = ELFFile(file)
         code = [one for one in elf.iter_sections() if one["sh_flags"] & SH_FLAGS.SHF_EXECINSTR]
-        table = Table()
+        table = Table(program)
         table.loader = next((one.get_interp_name() for one in elf.iter_segments("PT_INTERP")), "")  # type: ignore[attr-defined]
         table.is_library = elf["e_type"] == "ET_DYN" and not table.loader
         lines: dict[int, set[int]] = {}
         for line_program, sources in _line_programs(elf, names, until):
             table.sources.update(sources.values())
-            for offset, row in _statements(line_program, code):
-                if (number := numbers.get((sources.get(row.file, ""), row.line))) is not None:
-                    lines.setdefault(offset, set()).add(number)
+            for offset, row in _rows(line_program, code):
+                if row.file in sources:
+                    table.lines.add(line := (sources[row.file], row.line))
+                    if row.is_stmt and line in numbers:
+                        lines.setdefault(offset, set()).add(numbers[line])
         for offset, found in sorted(lines.items()):
             if (original := os.pread(file.fileno(), 1, offset)) != TRAP:
                 table.breakpoints.append(Breakpoint(str(program), offset, original, frozenset(found)))
@@ -110,8 +115,8 @@ def _paths(unit: Any, program: Any, plain_names: Collection[bytes]) -> Iterator[
             yield number, os.path.realpath(path) if path.is_absolute() else os.path.normpath(path)
 
 
-def _statements(program: Any, code: Collection[Any]) -> Iterator[tuple[int, Any]]:
-    """Yield each row that begins a statement, after its offset in the file, if it is in a section of ``code``."""
+def _rows(program: Any, code: Collection[Any]) -> Iterator[tuple[int, Any]]:
+    """Yield each row after its offset in the file, if it is in a section of ``code``."""
     sequence: list[Any] = []
     for row in (entry.state for entry in program.get_entries() if entry.state):
         if not row.end_sequence:
@@ -121,6 +126,6 @@ def _statements(program: Any, code: Collection[Any]) -> Iterator[tuple[int, Any]
             start = section["sh_addr"]
             # The rows of a function that the linker has dropped count from 0, and may reach into other code.
             if start <= sequence[0].address and row.address <= start + section["sh_size"]:
-                begins = (one for one in sequence if one.is_stmt and one.address < row.address)
-                yield from ((one.address - start + section["sh_offset"], one) for one in begins)
+                rows = (one for one in sequence if one.address < row.address)
+                yield from ((one.address - start + section["sh_offset"], one) for one in rows)
         sequence = []

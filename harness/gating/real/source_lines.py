@@ -8,7 +8,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from pygments.lexers import get_lexer_by_name
-from pygments.token import Comment
+from pygments.token import Comment, String
 
 
 class Language(NamedTuple):
@@ -20,13 +20,15 @@ class Language(NamedTuple):
 WITH_G = "compile with -g, and do not strip the program"
 LANGUAGES = {
     ".go": Language("go", "build without -s and -w in -ldflags"),
-    ".rs": Language("rust", "build with CARGO_PROFILE_RELEASE_DEBUG=line-tables-only, or with -g for rustc"),
+    ".rs": Language("rust", "build with CARGO_PROFILE_RELEASE_DEBUG=1 or rustc -g, and do not strip the program"),
     ".c": Language("c", WITH_G),
     **dict.fromkeys((".cc", ".cpp", ".cxx"), Language("cpp", WITH_G)),
     **dict.fromkeys((".h", ".hh", ".hpp", ".hxx"), Language("cpp", "")),
 }
 PUNCTUATION = re.compile(r"(?:[\s{}()\[\];,]|\belse\b)*")
 """A line with nothing else has no effect of its own, and compilers attribute the code of others to it."""
+SHORTEST_FUNCTION = 3
+"""the lines of a heading, one statement and a brace"""
 
 
 class Line(NamedTuple):
@@ -55,6 +57,32 @@ def changed_lines(language: Language, before: bytes, after: bytes) -> list[int]:
     return sorted({one.number for one in found})
 
 
+def opening_braces(source: bytes) -> dict[int, int]:
+    """Map each function's heading to the brace below it, to which compilers attribute the function's entry."""
+    lines = enumerate(source.split(b"\n"), 1)
+    return {number - 1: number for number, line in lines if line.rstrip() == b"{"}
+
+
+def go_functions(source: bytes) -> list[range]:
+    """Return the lines of each function in a formatted Go file that must have instructions if it is linked.
+
+    A single statement may vanish where it is inlined, and ``//line`` attributes instructions to another file.
+    """
+    if b"//line " in source:
+        return []
+    functions, first = [], None
+    for line in _code(LANGUAGES[".go"], source):
+        if line.is_indented:
+            continue
+        if line.code.startswith("func "):
+            first = line.number
+        elif line.code == "}" and first is not None:
+            functions.append(range(first, line.number + 1))
+        if not line.code.endswith(("{", "(", ",", ":")) or line.code.startswith(("type ", "var ", "const ")):
+            first = None
+    return [lines for lines in functions if len(lines) > SHORTEST_FUNCTION]
+
+
 def _with_effect(lines: list[Line]) -> list[Line]:
     return [one for one in lines if not PUNCTUATION.fullmatch(one.code)]
 
@@ -65,7 +93,10 @@ def _code(language: Language, source: bytes) -> list[Line]:
     parts = []
     for _, kind, part in get_lexer_by_name(language.lexer).get_tokens_unprocessed(text):
         is_comment = kind in Comment and kind not in (Comment.Preproc, Comment.PreprocFile)
-        is_documentation = kind[-1:] == ("Doc",)
-        parts.append("\n" * part.count("\n") if is_comment or is_documentation else part)
+        is_documentation = kind in String.Doc
+        if is_comment or is_documentation:
+            parts.append("\n" * part.count("\n"))
+        else:  # a line inside a string begins no definition, so it is indented
+            parts.append(part.replace("\n", "\n ") if kind in String else part)
     lines = enumerate("".join(parts).split("\n"), 1)
     return [Line(number, " ".join(line.split()), line[0].isspace()) for number, line in lines if line.strip()]

@@ -1,6 +1,7 @@
 """Observes which changed lines of a compiled program run, with breakpoints from the program's own line tables.
 
 Each line ran, never ran, or was not measured. It never ran only if nodes had its breakpoints, and none was refused.
+Nor did a Go function that the linker has left out, because nothing calls it.
 """
 
 from __future__ import annotations
@@ -9,8 +10,9 @@ import os
 import platform
 import re
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,7 +20,7 @@ from msgspec.structs import replace
 
 from harness.gating.real import line_tables
 from harness.gating.real.builds import Build
-from harness.gating.real.source_lines import language_of
+from harness.gating.real.source_lines import go_functions, language_of, opening_braces
 from harness.live.processes import tracer
 from harness.live.processes.breakpoints import write_plan
 from harness.planning.run_options import BREAKPOINTS
@@ -56,6 +58,7 @@ class Watch:
         self._directory = ""
         """the value of the option ``breakpoints``; empty without any"""
         self._obstacles: list[Obstacle] = []
+        self._unlinked: set[Statement] = set()
         self._unnamed: list[str] = []
         """the files that no line table names"""
 
@@ -71,8 +74,16 @@ class Watch:
             self.give_up("compiled code is observed only in local processes on x86-64")
             return
         tables = list(self._tables(self._build, used))
+        if self._obstacles:
+            return
         named = {name for table in tables for name in table.sources}
-        self._unnamed = sorted({name for name, _ in self.lines} - named)
+        tree, files = self._build.directory, {name for name, _ in self.lines}
+        linked = _go_files(
+            tree, (name for table in tables if table.program in used for name in table.sources)
+        )
+        for name in files & linked:
+            self._unlinked |= self._without_code(tree, name, tables)
+        self._unnamed = sorted(files - named - linked)
         tables = [table for table in tables if table.breakpoints]
         breakpoints = [one for table in tables for one in table.breakpoints]
         if any(table.is_library for table in tables):
@@ -116,7 +127,14 @@ class Watch:
         else:
             obstacles += self._obstacles
         obstacles += self._without_tables()
+        never_ran |= self._unlinked
         return Observed(ran, never_ran, set(self.lines) - ran - never_ran, obstacles)
+
+    def _without_code(self, tree: Path, name: str, tables: Sequence[line_tables.Table]) -> set[Statement]:
+        """Return the changed lines in those functions of a Go file of which no program has any instruction."""
+        functions = ({(name, line) for line in lines} for lines in go_functions(_content(tree / name)))
+        absent = [lines for lines in functions if all(lines.isdisjoint(table.lines) for table in tables)]
+        return set(self.lines).intersection(chain.from_iterable(absent))
 
     def _refusals(self) -> Iterator[Obstacle]:
         for reason in tracer.read_log(self._directory, tracer.REFUSED)[:1]:
@@ -131,6 +149,12 @@ class Watch:
         """Read the programs that the build has made, beginning with the ``used`` ones."""
         numbers = {line: number for number, line in enumerate(self.lines)}
         files = {name for name, _ in self.lines}
+        for name in files:
+            braces = opening_braces(_content(build.directory / name)).items()
+            numbers |= {
+                (name, brace): numbers[name, line] for line, brace in braces if (name, line) in numbers
+            }
+        files |= _go_files(build.directory, files)
         names = {path: name for name in files for path in _paths_in_tables(build.directory, name)}
         products = {Path(os.path.realpath(build.directory / name)) for name in build.products}
         began = time.monotonic()
@@ -146,6 +170,22 @@ class Watch:
                 if program in used:
                     why = "take too long to read" if isinstance(e, TimeoutError) else "cannot be read"
                     self.give_up(f"the line tables of {program.name} {why}")
+
+
+def _content(file: Path) -> bytes:
+    """A build may have moved or deleted a source."""
+    try:
+        return file.read_bytes()
+    except OSError:
+        return b""
+
+
+def _go_files(tree: Path, names: Iterable[str]) -> set[str]:
+    """Return all files of the Go packages to which some of these belong."""
+    packages = {Path(name).parent for name in names if name.endswith(".go")}
+    return {
+        (package / file.name).as_posix() for package in packages for file in (tree / package).glob("*.go")
+    }
 
 
 def _paths_in_tables(tree: Path, name: str) -> Iterator[str]:

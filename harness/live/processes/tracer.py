@@ -25,6 +25,7 @@ import os
 import signal
 import socket
 import sys
+from contextlib import suppress
 
 PLAN, LOG = "plan", "log"
 ARMED, RAN, REFUSED = "armed", "ran", "refused"
@@ -98,7 +99,9 @@ class Memory:
         self.descriptor = os.open(f"/proc/{thread}/mem", os.O_RDWR)
         self.breakpoints: dict[int, Breakpoint] = {}
         """by address, with those that have been removed: another thread may have hit one just before"""
-        self.armed: dict[int, Breakpoint] = {}
+        self.addresses: dict[int, list[int]] = {}
+        """those of each line"""
+        self.armed: set[int] = set()
 
     def scan(self, thread: int, plan: dict[str, list[Breakpoint]]) -> None:
         """Find the breakpoints in the files that are mapped now."""
@@ -109,7 +112,11 @@ class Memory:
                 start, end = (int(address, 16) for address in span.split("-"))
                 placed = ((start + one.offset - int(offset, 16), one) for one in plan[path])
                 self.breakpoints.update((at, one) for at, one in placed if start <= at < end)
-        self.armed = {at: one for at, one in self.breakpoints.items() if self.read(at, 1) == TRAP}
+        self.armed = {address for address in self.breakpoints if self.read(address, 1) == TRAP}
+        self.addresses = {}
+        for address, one in self.breakpoints.items():
+            for line in one.lines:
+                self.addresses.setdefault(line, []).append(address)
 
     def read(self, address: int, size: int) -> bytes:
         return os.pread(self.descriptor, size, address)
@@ -120,11 +127,11 @@ class Memory:
         if found not in (one.original, b""):  # it reads as empty once the process has been killed
             raise OSError(0, f"the code of {one.path} has changed")
         os.pwrite(self.descriptor, TRAP, address)
-        self.armed[address] = one
+        self.armed.add(address)
 
     def disarm(self, address: int) -> None:
         os.pwrite(self.descriptor, self.breakpoints[address].original, address)
-        self.armed.pop(address, None)
+        self.armed.discard(address)
 
 
 class Tracer:
@@ -176,7 +183,8 @@ class Tracer:
             elif delivered == signal.SIGTRAP and self._is_at_breakpoint(thread):
                 delivered = 0
             if not self._pending:
-                self._disarm_needless(self._memory_of(thread))
+                memory = self._memory_of(thread)
+                self._disarm_needless(memory, list(memory.armed))
                 request = DETACH
         except (ProcessLookupError, FileNotFoundError):  # it has been killed
             pass
@@ -214,7 +222,7 @@ class Tracer:
             for line in new:
                 self._log(RAN, line)
             for memory in self._memories.values():
-                self._disarm_needless(memory)
+                self._disarm_needless(memory, [at for line in new for at in memory.addresses.get(line, ())])
 
     def _is_needed(self, one: Breakpoint) -> bool:
         return not self._pending.isdisjoint(one.lines) if one.lines else bool(self._pending)
@@ -225,12 +233,11 @@ class Tracer:
                 memory.arm(address)
                 self._log(ARMED, one.path)
 
-    def _disarm_needless(self, memory: Memory) -> None:
-        for address in [at for at, one in memory.armed.items() if not self._is_needed(one)]:
-            try:
-                memory.disarm(address)
-            except OSError:  # a library is being unloaded
-                del memory.armed[address]
+    def _disarm_needless(self, memory: Memory, addresses: list[int]) -> None:
+        for address in addresses:
+            if address in memory.armed and not self._is_needed(memory.breakpoints[address]):
+                with suppress(OSError):  # the process has ended, or is unloading a library
+                    memory.disarm(address)
 
     def _memory_of(self, thread: int) -> Memory:
         """A forked process has copies of its parent's breakpoints, which are looked for only when they matter."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.gating.real.source_lines import changed_lines, language_of
+from harness.gating.real.source_lines import changed_lines, go_functions, language_of
 
 BEFORE = """\
 int store(int value) {
@@ -36,6 +36,30 @@ int unused(void) {
 )
 def test_only_code_counts(name, old, new, lines):
     assert changed_lines(language_of(name), BEFORE.encode(), BEFORE.replace(old, new).encode()) == lines
+
+
+GO = b"""\
+func short() int { return 1 }
+type state struct {
+\ta int
+\tb int
+}
+func getter() int {
+\treturn 1
+}
+func long(
+\ta int,
+) int {
+again:
+\tgoto again
+}
+"""
+
+
+def test_only_go_functions_that_must_leave_instructions_are_listed():
+    assert go_functions(GO) == [range(9, 15)]
+    assert go_functions(b"var template = `\n" + GO + b"`") == []
+    assert go_functions(b"//line parser.y:1\n" + GO) == []
 
 
 def test_a_new_file_may_have_any_bytes():
