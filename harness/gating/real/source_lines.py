@@ -20,7 +20,9 @@ class Language(NamedTuple):
 WITH_G = "compile with -g, and do not strip the program"
 LANGUAGES = {
     ".go": Language("go", "build without -s and -w in -ldflags"),
-    ".rs": Language("rust", "build with CARGO_PROFILE_RELEASE_DEBUG=1 or rustc -g, and do not strip the program"),
+    ".rs": Language(
+        "rust", "build with CARGO_PROFILE_RELEASE_DEBUG=1 or rustc -g, and do not strip the program"
+    ),
     ".c": Language("c", WITH_G),
     **dict.fromkeys((".cc", ".cpp", ".cxx"), Language("cpp", WITH_G)),
     **dict.fromkeys((".h", ".hh", ".hpp", ".hxx"), Language("cpp", "")),

@@ -12,10 +12,11 @@ from pathlib import Path
 from uuid import uuid4
 
 from harness.planning.versions import without_repository
-from tests.harness.gating.layouts import difficult_kinds, kinds
+from tests.harness.gating.layouts import compiled_kinds, difficult_kinds, kinds
+from tests.harness.gating.layouts.compiled_kinds import REACHED, UNREACHED
 from tests.harness.gating.layouts.kinds import SUBMODULE, Kind
 
-KINDS = kinds.KINDS | difficult_kinds.KINDS
+KINDS = kinds.KINDS | difficult_kinds.KINDS | compiled_kinds.KINDS
 SWITCHES = ("source", "configuration", "dependency", "build", "submodule", "client")
 NEW, DELETED, UNIT_TESTS = "new-file", "deleted-file", "unit-tests"
 TOOL = "tool"
@@ -48,7 +49,22 @@ class Cell:
     def expected(self) -> tuple[int, ...]:
         if self.kind.is_refused:
             return (254,)
+        if self.place == UNREACHED:
+            return (1,)
         return STOPPED if self.is_broken else (0,)
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        return ("--require-tested",) if self.place in (REACHED, UNREACHED) else ()
+
+    @property
+    def expected_text(self) -> str:
+        """What its gate must print: the place of a line that never ran."""
+        if self.place != UNREACHED:
+            return ""
+        files = self.kind.files.items()
+        lines = ((name, *line) for name, text in files for line in enumerate(text.splitlines(), 1))
+        return next(f"{name}:{number}" for name, number, line in lines if f"@{UNREACHED}@" in line)
 
 
 def _places(kind: Kind) -> list[str]:
@@ -63,7 +79,7 @@ CELLS = {
     for name, kind in KINDS.items()
     for place in _places(kind)
     for cell in (Cell(name, place, is_broken=True), Cell(name, place, is_broken=False))
-    if not (cell.is_broken and place in (UNIT_TESTS, TOOL))
+    if not (cell.is_broken and place in (UNIT_TESTS, TOOL, REACHED, UNREACHED))
 }
 
 
@@ -80,7 +96,7 @@ class Project:
         self.root = top / "project"
         self.image = f"splitbrain-layouts:{uuid4().hex}"
         self._number = 1 if cell.is_broken else 2
-        self._base: dict[str, object] = dict.fromkeys((*SWITCHES, TOOL), 0) | {
+        self._base: dict[str, object] = dict.fromkeys((*SWITCHES, TOOL, REACHED, UNREACHED), 0) | {
             "top": top,
             "python": Path(sys.executable).resolve(),
             "path": os.environ["PATH"],

@@ -3,7 +3,7 @@
     python -m tests.harness.gating.layouts.table [REGEX] [--splitbrain PATH] [--at-once N] [--keep DIR] [--control]
 
 A change that breaks every write must be stopped, and a harmless one must pass. The exit code is 1 if a cell is wrong.
-All cells together need git, make, cc, go, cargo, node, npm, Docker Compose and the image splitbrain-base.
+All cells together need git, make, cc, c++, go, cargo, node, npm, Docker Compose and the image splitbrain-base.
 
 ``--control`` checks the table instead of the gate: it builds the working tree and runs ``splitbrain test``, which
 must fail exactly the broken changes. A ``unit-tests`` cell has its base's server, so it shows that the base is valid.
@@ -61,7 +61,7 @@ class Outcome:
 
     @property
     def is_right(self) -> bool:
-        return self.code in self.expected
+        return self.code in self.expected and (not self.code or self.cell.expected_text in self.output)
 
     def line(self) -> str:
         last = self.output.partition("\nreport: ")[0].strip().rpartition("\n")[2]
@@ -88,7 +88,7 @@ def run(cell: Cell, top: Path, splitbrain: Path = SPLITBRAIN, *, control: bool =
         flags.append(f"--build={kind.build}")
     if not kind.in_containers:
         flags.append("--option=count_syncs=false")
-    command = [str(splitbrain), "gate", *flags, *GATE]
+    command = [str(splitbrain), "gate", *flags, *GATE, *cell.flags]
     minutes = CONTAINER_MINUTES if kind.in_containers else MINUTES
     first = _execute(project, [*command, f"--minutes={minutes:g}"], cell.expected)
     if first.code != 2 or not MORE_MINUTES.search(first.output):
