@@ -45,7 +45,7 @@ KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless
 LAUNCHER = """#!{python}
 import runpy, sys
 sys.path[0] = {root!r}
-runpy.run_module("splitbrain", run_name="__main__")
+runpy.run_module({module!r}, run_name="__main__")
 """
 
 
@@ -81,6 +81,12 @@ def read(path: Path) -> PullRequest:
     if header["kind"] not in KINDS:
         sys.exit(f"{path}: expected one of the kinds {', '.join(KINDS)}")
     return PullRequest(path, header["system"], header["kind"], header.get("functions", []))
+
+
+def pull_requests(directory: Path, names: list[str]) -> list[PullRequest]:
+    """Return the pull requests below a directory whose paths contain one of these patterns."""
+    paths = sorted(directory.resolve().rglob("*.patch"))
+    return [read(path) for path in paths if any(fnmatch(path.as_posix(), f"*{name}*") for name in names)]
 
 
 @contextmanager
@@ -137,15 +143,15 @@ def python(clone: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def run_gate(
-    request: PullRequest, clone: Path, splitbrain: Path, **options: object
+    request: PullRequest, clone: Path, splitbrain: Path, module: str = "splitbrain", **options: object
 ) -> subprocess.CompletedProcess[str]:
-    """Gate the change in ``clone``. A library is gated by the checkout ``splitbrain``."""
+    """Gate the change in ``clone``. A library is gated by a ``module`` of the checkout ``splitbrain``."""
     flags = [f"--{name}={value}" for name, value in options.items() if value is not None]
     if not request.project:
         return python(clone, "-m", "splitbrain", "gate", "--base=HEAD", f"--system={request.system}", *flags)
     with tempfile.TemporaryDirectory() as programs:
         program = Path(programs, "splitbrain")
-        program.write_text(LAUNCHER.format(python=sys.executable, root=str(splitbrain)))
+        program.write_text(LAUNCHER.format(python=sys.executable, root=str(splitbrain), module=module))
         program.chmod(0o755)
         variables = {**os.environ, "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}"}
         command = ["sh", "ci/gate.sh", *flags]
@@ -345,10 +351,7 @@ def main() -> int:
     parser.add_argument("--checkout", type=Path, default=ROOT, metavar="DIR")
     parser.add_argument("--beside", type=Path, metavar="DIR")
     given = parser.parse_args()
-    paths = sorted(given.patches.resolve().rglob("*.patch"))
-    requests = [
-        read(path) for path in paths if any(fnmatch(path.as_posix(), f"*{name}*") for name in given.names)
-    ]
+    requests = pull_requests(given.patches, given.names)
     if not requests:
         parser.error("no pull request has such a name")
     return score(requests, given)
