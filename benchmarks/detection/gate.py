@@ -36,7 +36,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from benchmarks.earlier import ROOT
-from harness.gating.real.syncs import KEY as SYNC_KEY
+from harness.gating.acceptance import OF_A_SYNC
 
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
@@ -217,7 +217,7 @@ def findings(sections: list[Any], level: str) -> list[Any]:
 def vanished_syncs(sections: list[Any]) -> list[str]:
     """Return the files and directories whose syncs the gate warns of."""
     keys = (one["key"] for one in findings(sections, "warning"))
-    return [key.removeprefix(SYNC_KEY) for key in keys if key.startswith(SYNC_KEY)]
+    return [key.removeprefix(OF_A_SYNC) for key in keys if key.startswith(OF_A_SYNC)]
 
 
 def not_passed(request: PullRequest, sections: list[Any], outcome: str) -> tuple[Result, str]:

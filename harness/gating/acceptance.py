@@ -22,6 +22,8 @@ LINE = re.compile(
 )
 OF_THE_BASE = "old:"
 """begins the key of a failure that the base has, but too rarely for the gate to show that"""
+OF_A_SYNC = "sync:"
+"""begins the key of a sync that has vanished, which ends with the name of its file or directory"""
 PLACEHOLDER = "REASON"
 HEADROOM = 1.25
 """a suggested line allows this much more than was measured, because another seed measures a little differently"""

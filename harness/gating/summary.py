@@ -70,7 +70,8 @@ def _obstacles(section: Section) -> Iterator[Point]:
         yield from (Point(section, _harm(finding), finding) for finding in findings if finding.stops)
     else:
         yield from (_point(section, one) for one in section.answer.lacking(Effect.INCONCLUSIVE))
-        yield from (Point(section, heading(one), one) for one in findings if one.run and one.warns)
+        hints = [one for one in findings if (one.run and one.warns) or _lacks_sync(one)]
+        yield from (Point(section, heading(one), one) for one in hints)
 
 
 def _harm(finding: Finding) -> str:
@@ -207,12 +208,16 @@ def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
         yield f"Fix it, or {intent}, add this line to {acceptance.FILE}", line
     elif _awaits_acceptance(finding):
         yield f"If the base has it too, add this line to {acceptance.FILE}", line
-    elif finding.warns and line:
-        yield f"Undo that, or if it is intended, add this line to {acceptance.FILE}", line
+    elif _lacks_sync(finding):
+        yield f"Restore the sync, or if it is not needed, add this line to {acceptance.FILE}", line
 
 
 def _awaits_acceptance(finding: Finding) -> bool:
     return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
+
+
+def _lacks_sync(finding: Finding) -> bool:
+    return finding.key.startswith(acceptance.OF_A_SYNC) and finding.warns
 
 
 def worst_first(section: Section) -> list[Finding]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from harness.errors import one_line
+from harness.gating.acceptance import OF_A_SYNC
 from harness.gating.answers import Finding
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
@@ -25,8 +26,6 @@ from nemeses.fault import Fault
 from nemeses.phrases import count
 from nemeses.types import maintenance
 
-KEY = "sync:"
-"""begins the key of a finding, which ends with the name of the file or directory"""
 PAIRS, PAIRS_MAX = 5, 7
 """how many pairs of runs must lack a sync, and how many are run if some do not reach its step"""
 PHASE_MS = 2_500
@@ -92,7 +91,7 @@ class SyncComparison:
         return Finding(
             text=" ".join(sentences),
             level="warning",
-            key=KEY + "_".join(step.target.split()),
+            key=OF_A_SYNC + "_".join(step.target.split()),
             details=[*_figures(step, pairs), f"Power was cut just after it {count(losses, 'time')}."],
         )
 
