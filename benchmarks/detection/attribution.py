@@ -6,12 +6,14 @@ python -m benchmarks.detection.attribution [--gates 2000] [--seed 1]
 from __future__ import annotations
 
 import argparse
+import math
 from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple, cast
 
 import numpy as np
 
+from harness.campaigns.shared_machine import SharedMachine
 from harness.errors import VERDICT_CODES
 from harness.gating.answers import Answer
 from harness.gating.attribution import Case
@@ -19,33 +21,53 @@ from harness.gating.real.attribution import Attribution
 from harness.gating.real.runs import Run, Runs
 from harness.gating.real.subject import Subject
 from harness.planning.spec import RunSpec
+from nemeses.fault import Fault
 
-SPEC, SIGN = RunSpec(name="kv", bin="kv", env="process"), "set-full:lost"
+SIGN = "set-full:lost"
+LENGTH_MS = 2_000
+FAULTS = [
+    Fault(start_ms=start_ms, stop_ms=start_ms + LENGTH_MS, family=family, shape="explicit", target=("n0",))
+    for start_ms, family in ((1_000, "partition"), (5_000, "kill"), (9_000, "pause"), (13_000, "restart"))
+]
+SPEC = RunSpec(name="kv", bin="kv", env="process", faults=FAULTS, time_limit=17)
 
 
 class Situation(NamedTuple):
-    """A gate that meets ``failures`` failed runs. The rates are the shares of repetitions that fail."""
+    """A gate that meets ``failures`` failed runs. The rates are the shares of repetitions that fail.
+
+    One of a run's four faults causes the failure, and the gate is not told which. Once that fault is twice as long,
+    a version that can fail does so at the ``longer_rate``, if there is one. Repeating the fault changes nothing.
+    """
 
     base_rate: float
     change_rate: float
     failures: int = 1
     is_starved: bool = False
     is_accepted: bool = False
+    longer_rate: float | None = None
 
 
 SITUATIONS = (
     *(Situation(rate, rate, failures) for rate in (0.3, 0.5) for failures in (1, 3, 10)),
+    *(Situation(rate, rate) for rate in (0.02, 0.05, 0.1)),
+    Situation(0.05, 0.05, longer_rate=0.8),
+    Situation(0, 0.15, longer_rate=0.8),
     Situation(0, 0.3),
     Situation(0, 0.3, is_starved=True),
     Situation(0, 0.3, is_accepted=True),
     *(Situation(0.1, 0.5, failures) for failures in (1, 5)),
+    *(Situation(rate, 1) for rate in (0.3, 0.5)),
 )
 
 
 class ScriptedRuns:
+    until = math.inf
+
     def __init__(self, situation: Situation, draws: np.random.Generator) -> None:
-        self._rates = {"base": situation.base_rate, "change": situation.change_rate}
+        self.machine = SharedMachine()
+        self._situation = situation
         self._draws = draws
+        self._guilty = FAULTS[draws.integers(len(FAULTS))].family
 
     def has_time(self) -> bool:
         return True
@@ -54,8 +76,17 @@ class ScriptedRuns:
         return 1
 
     def execute(self, specs: Mapping[str, RunSpec], *_sizes: int) -> list[Run]:
-        rates = (self._rates[name.partition("-")[0]] for name in specs)
-        return [Run(SPEC, anomalies=[SIGN] if self._draws.random() < rate else []) for rate in rates]
+        return [Run(spec, anomalies=[SIGN] if self._fails(spec) else []) for spec in specs.values()]
+
+    def _fails(self, spec: RunSpec) -> bool:
+        situation = self._situation
+        rate = situation.base_rate if spec.upgrade_from else situation.change_rate
+        lengths_ms = [fault.stop_ms - fault.start_ms for fault in spec.faults if fault.family == self._guilty]
+        if not (rate and lengths_ms):
+            return False
+        if situation.longer_rate and max(lengths_ms) >= 2 * LENGTH_MS:
+            rate = situation.longer_rate
+        return self._draws.random() < rate
 
 
 def exit_code(situation: Situation, draws: np.random.Generator) -> int:

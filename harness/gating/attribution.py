@@ -29,10 +29,16 @@ ALONE, UPGRADING = (BASE, CHANGE), (BASE, CHANGE, MIXED)
 WORDS = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
 SURE = 0.005
 """the level of Fisher's test, which five failures against none reach"""
+SURE_OF_RISE = SURE / 4
+"""the level if the base has failed too. Every gate may then meet the failure, and test it in many rounds"""
 LEANING = 0.11
 """At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
-ROUNDS_TO_CLEAR = 10
-"""a failure that recurs in 30 % of its repetitions stays away from this many in 3 % of the cases"""
+ROUNDS_TO_CLEAR = 11
+"""a failure that recurs in 30 % of its repetitions stays away from this many in 2 % of the cases"""
+CONSTANT_ROUNDS, ROUNDS_PER_PASS = 6, 4
+"""A change is not much worse if the base fails this many rounds, and so many more for each one that it passes.
+A base that fails half of its runs does that in 3 % of the cases.
+"""
 OLD_FAILURES = Limitation(
     Kind.OLD_FAILURES,
     "the base's own failures can hide a new one",
@@ -59,6 +65,15 @@ class Outcome:
     is_doubtful: bool = False
     """whether a lack of CPU may explain all anomalies"""
     failures: Sequence[Identity] = ()
+    is_checked: bool = False
+    """whether the checkers accepted its history, and it has no verdict only because it did less than was planned"""
+    repeated_lines: frozenset[str] = frozenset()
+    """what nodes kept logging during its outage"""
+
+    @property
+    def counts(self) -> bool:
+        """Whether it is known to have failed or not, so that it counts in a comparison."""
+        return self.is_checked or not self.unknown
 
     def failure(self, sign: str) -> Identity:
         """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
@@ -81,6 +96,7 @@ class Limits(NamedTuple):
     """if the base has the failure, or a line says so"""
     if_unknown: int
     if_leaning: int
+    """if the change looks worse, or the failure has recurred and the base has never had it"""
 
 
 @dataclass
@@ -91,6 +107,12 @@ class Tally:
     def p_value(self, arm: str) -> float:
         """Return the chance that an arm which is as good as the base fails this much more often."""
         return fisher(self.failed[BASE], self.failed[arm], (self.rounds, self.rounds))
+
+    @property
+    def base_always_fails(self) -> bool:
+        """Whether the base fails so often that the change cannot be much worse."""
+        passes = self.rounds - self.failed[BASE]
+        return self.rounds >= CONSTANT_ROUNDS + ROUNDS_PER_PASS * passes
 
 
 @dataclass(eq=False)
@@ -119,15 +141,18 @@ class Case:
         self.shown |= failed
         return list(failed)
 
-    def count(self, runs: Round) -> None:
-        """Count a round of the latest schedule, unless one of its runs has no verdict."""
+    def count(self, runs: Round, schedule: Tally) -> None:
+        """Count a round of one of the ``schedules``, unless it is open whether one of its runs has failed."""
         failed = self.see(runs)
-        if any(run.unknown for run in runs.values()):
+        if not all(run.counts for run in runs.values()):
             return
-        for tally in (self.total, self.schedules[-1]):
+        if not schedule.rounds:
+            self.schedules.append(schedule)
+        for tally in (self.total, schedule):
             tally.rounds += 1
             tally.failed.update(failed)
-        self.is_new |= self.is_more_frequent(self.arms[-1], SURE)
+        level = SURE_OF_RISE if self.total.failed[BASE] else SURE
+        self.is_new |= self.is_more_frequent(self.arms[-1], level)
 
     def is_more_frequent(self, arm: str, level: float) -> bool:
         """Test all rounds together, and each schedule. Later ones need more, so that chance does not add up."""
@@ -138,11 +163,11 @@ class Case:
 
     @property
     def looks_new(self) -> bool:
-        if not self.schedules:
-            return False
-        latest = self.schedules[-1]
-        excess = latest.failed[self.arms[-1]] - latest.failed[BASE]
-        return 2 * excess > latest.rounds or self.is_more_frequent(self.arms[-1], LEANING)
+        arm = self.arms[-1]
+        is_ahead = any(
+            2 * (tally.failed[arm] - tally.failed[BASE]) > tally.rounds for tally in self.schedules
+        )
+        return is_ahead or self.is_more_frequent(arm, LEANING)
 
     @property
     def evidence(self) -> str:
@@ -191,12 +216,11 @@ class Experiment(ABC):
         crashes = [self._case(Identity(case.failure.sign), run, arms) for case in main if case.failure.crash]
         cases = list(dict.fromkeys([*main, *side_effects, *crashes]))
         self._see_base([same])
-        repeated = [case for case in cases if BASE not in case.see(same)]
-        for case in repeated:
-            case.schedules.append(Tally())
+        repeated = {case: Tally() for case in cases if BASE not in case.see(same)}
         done = 0
         while not any(case.is_new for case in cases):
-            wanted = max((self._rounds_for(case, is_main=case in main) for case in repeated), default=0)
+            needs = (self._rounds_for(case, tally, is_main=case in main) for case, tally in repeated.items())
+            wanted = max(needs, default=0)
             if self._unexplained(main, side_effects):
                 wanted = max(wanted, ROUNDS_TO_CLEAR)
             rounds = self.repeat(run, arms, done) if done < wanted else []
@@ -204,8 +228,8 @@ class Experiment(ABC):
                 break
             self._see_base(rounds)
             for runs in rounds:
-                for case in repeated:
-                    case.count(runs)
+                for case, tally in repeated.items():
+                    case.count(runs, tally)
             done += len(rounds)
         if self.is_exact:  # the failed run is proof enough, however seldom other seeds fail
             for case in main:
@@ -222,7 +246,7 @@ class Experiment(ABC):
 
     def _case(self, failure: Identity, run: Outcome, arms: Sequence[str]) -> Case:
         case = self._cases.setdefault((failure.name, arms), Case(failure, arms))
-        case.shown[arms[-1]] = run
+        case.shown.setdefault(arms[-1], run)
         case.is_starved &= run.is_doubtful
         return case
 
@@ -231,18 +255,21 @@ class Experiment(ABC):
             if BASE in runs:
                 self.saw_on_base(runs[BASE])
 
-    def _rounds_for(self, case: Case, *, is_main: bool) -> int:
+    def _rounds_for(self, case: Case, schedule: Tally, *, is_main: bool) -> int:
+        """Return how many rounds a schedule needs for one of its failures, given those that it has had."""
+        limits, arm = self.limits, case.arms[-1]
         if case.looks_new:
-            return max(self.limits.if_leaning, self.limits.if_unknown)
-        if not is_main:
+            return limits.if_leaning
+        if not is_main or schedule.base_always_fails or case.total.base_always_fails:
             return 1
-        base_always_fails = case.total.rounds > 1 and case.total.failed[BASE] == case.total.rounds
-        if base_always_fails:  # the change cannot fail more often
-            return 1
-        if self.base_has(case.failure) or self.is_accepted(case):
-            latest = case.schedules[-1].failed
-            return self.limits.if_unknown if latest[case.arms[-1]] > latest[BASE] else self.limits.if_known
-        return ROUNDS_TO_CLEAR if case.is_starved else self.limits.if_unknown
+        is_of_base = self.base_has(case.failure)
+        if schedule.failed[arm] and not (is_of_base or self.is_exact):
+            return limits.if_leaning
+        if is_of_base or self.is_accepted(case):
+            if schedule.failed[arm] == schedule.rounds:
+                return limits.if_leaning
+            return limits.if_unknown if schedule.failed[arm] > schedule.failed[BASE] else limits.if_known
+        return ROUNDS_TO_CLEAR if case.is_starved else limits.if_unknown
 
     def _change_fails_alone(self, case: Case) -> bool:
         """Return whether a new failure needs no node of the base."""

@@ -18,9 +18,11 @@ from checkers.formatting import canonical
 from checkers.history import NEMESIS, Op, read
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
+from harness.diagnosis.severity import worst_first
+from harness.errors import UsageError
 from harness.planning.plan import looked_up
 from harness.planning.spec import MS, RunSpec
-from harness.running.replay import SCHEDULE_FILE
+from harness.running.replay import SCHEDULE_FILE, recorded_results
 from harness.storage.trace_file import TraceFile
 from nemeses.crash_points import RECOVERY, is_at_points
 from nemeses.fault import Fault
@@ -49,6 +51,14 @@ class _Hit(NamedTuple):
 def size(spec: RunSpec) -> tuple[int, float]:
     """Return what a smaller run has less of, in the order of importance."""
     return len(spec.faults), spec.time_limit
+
+
+def proof_of(folder: Path, sign: str) -> Anomaly:
+    """Return a stored run's worst anomaly with this sign. Raises UsageError if it has none."""
+    for result, anomaly in worst_first(recorded_results(folder)):
+        if f"{result.checker}:{anomaly.type}" == sign:
+            return anomaly
+    raise UsageError(f"{folder}: this run has no anomaly {sign}")
 
 
 class Failure:
@@ -126,6 +136,15 @@ class Failure:
         first = sorted(self._hits, key=lambda hit: distance(hit, self._times[:2]))[:2]
         others = sorted((h for h in self._hits if h not in first), key=lambda hit: distance(hit, self._times))
         return [*first, *others][:SUSPECTS]
+
+    def suspects(self) -> dict[int, Fault]:
+        """Return the likeliest causes by their positions, as planned but aimed at the role that they hit."""
+        found = {}
+        for hit in self._suspects():
+            planned = self._spec.faults[hit.record.number]
+            has_role = hit.fault.target in ("leader", "follower") and planned.trigger is None
+            found[hit.record.number] = replace(planned, target=hit.fault.target) if has_role else planned
+        return found
 
     def candidates(self) -> list[RunSpec]:
         """Return the runs to try."""

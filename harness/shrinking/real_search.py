@@ -18,17 +18,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from checkers.result import Anomaly
 from harness.diagnosis.identity import Identity
-from harness.diagnosis.severity import worst_first
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.planning.guest import with_timing
 from harness.planning.plan import is_valid
 from harness.planning.spec import RunSpec
-from harness.running.replay import recorded_results
 from harness.shrinking.delta_debugging import FEW_FAULTS
-from harness.shrinking.real_candidates import Failure, size
+from harness.shrinking.real_candidates import Failure, proof_of, size
 from harness.shrinking.same_failure import SameFailure
 from harness.storage import run_reader
 from harness.storage.shrunk import Shrunk
@@ -230,12 +227,8 @@ class RealSearch:
                     other.stop()
 
 
-def _proof(folder: Path, sign: str) -> Anomaly:
-    return next(a for r, a in worst_first(recorded_results(folder)) if f"{r.checker}:{a.type}" == sign)
-
-
 def _step(spec: RunSpec, folder: Path, signs: list[str]) -> Step:
-    candidates = list(filter(is_valid, Failure(spec, folder, _proof(folder, signs[0])).candidates()))
+    candidates = list(filter(is_valid, Failure(spec, folder, proof_of(folder, signs[0])).candidates()))
     elapsed_s = float(run_reader.read(folder).summary.get("elapsed_s", 0.0))
     return Step(spec, folder, signs, candidates, max(0.0, elapsed_s - spec.time_limit), elapsed_s=elapsed_s)
 

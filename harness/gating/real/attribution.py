@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 
+from harness.campaigns.shared_machine import WHOLE
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline, symptom
 from harness.gating.attribution import (
@@ -20,14 +24,22 @@ from harness.gating.attribution import (
     Round,
 )
 from harness.gating.real.changed_files import IGNORED_FILE
-from harness.gating.real.rare_failures import made_frequent
-from harness.gating.real.runs import Runs
+from harness.gating.real.rare_failures import FrequencySearch
+from harness.gating.real.repetition_queue import Place, RepetitionQueue, Urgency
+from harness.gating.real.runs import PAIR, Runs
 from harness.gating.real.subject import Subject
 from harness.limitations import LESS_LOAD, MORE_TIME, Kind, Limitation
 from harness.planning.guest import with_timing
+from harness.planning.spec import RunSpec
 from nemeses.phrases import count, listing
 
 NAMES_MAX = 3
+SEARCH_SHARE = 0.5
+"""the most of the remaining time in which a failure is made frequent; the rest is for the comparison"""
+OLD_SHARE = 3
+"""While the hunt goes on, an old failure gets one in so many of the clusters."""
+GRACE_S = 30.0
+"""Until this long after the budget, another run with an old failure is still repeated."""
 REMEDY = (
     f"Give each version its own with --build, merge that edit separately, or list it in {IGNORED_FILE} if it "
     "cannot affect the system."
@@ -44,7 +56,7 @@ OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop t
 class Attribution(Experiment):
     """The origins of the failures of a real system."""
 
-    limits = Limits(if_known=3, if_unknown=8, if_leaning=20)
+    limits = Limits(if_known=3, if_unknown=8, if_leaning=40)
 
     def __init__(
         self, subject: Subject, runs: Runs, accepted: Collection[str], note: Callable[[str], None]
@@ -57,36 +69,126 @@ class Attribution(Experiment):
         self._subject = subject
         self._runs = runs
         self._note = note
-        self._latest: Sequence[Outcome] = ()
+        self._queue = RepetitionQueue()
+        self._old_lines: set[str] = set()
+        """what nodes kept logging in the outages that the base has too"""
+        self._unrepeated = 0
+        """how many runs with an old failure had no repetition before the budget ended"""
+
+    def saw_on_base(self, run: Outcome) -> None:
+        super().saw_on_base(run)
+        self._old_lines |= run.repeated_lines
 
     def examine(
         self, run: Outcome, arms: Sequence[str] = ALONE, same: Mapping[str, Outcome] = {}
     ) -> list[Case]:
-        if (
-            run.spec.env == "vm"
-            and self.has_base
-            and not any(map(self.base_has, map(run.failure, run.anomalies)))
-        ):
-            self._note(f"trying {run.anomalies[0]} with other timings")
-            run = made_frequent(run, self._runs)
-        return super().examine(run, arms, same)
+        """Compare the versions where a run's failure is frequent, and then under the run's own schedule.
+
+        The first comparison shows quickly whether the base has the failure at all. It cannot show a rise if both
+        versions then always fail, and the second one can. Several threads may call this.
+        """
+        place = Place(partial(self._urgency, run, arms), pairs=self._runs.pairs_that_fit([run]))
+        with self._queue.joined(place):
+            frequent = self._made_frequent(run, arms)
+            cases = super().examine(frequent, arms) if frequent else []
+            is_repeated = frequent and (frequent.spec, frequent.anomalies) == (run.spec, run.anomalies)
+            if not (is_repeated or any(case.is_new for case in cases)):
+                cases = super().examine(run, arms, same)
+            if place.has_base_failed:  # the change may only have reworded these lines
+                self._old_lines |= run.repeated_lines
+        return cases
+
+    def _unknown_signs(self, run: Outcome) -> list[str]:
+        """Return the main anomalies of a run that neither a run of the base nor a line knows."""
+        failures = [run.failure(sign) for sign in run.anomalies if sign not in run.side_effects]
+        return [one.sign for one in failures if not (self.base_has(one) or one.name in self._accepted)]
+
+    def _urgency(self, run: Outcome, arms: Sequence[str]) -> Urgency:
+        if self._unknown_signs(run) or any(case.looks_new for case in self._cases_of(run, arms)):
+            return Urgency.UNDECIDED
+        return Urgency.OLD if run.repeated_lines <= self._old_lines else Urgency.UNFAMILIAR
+
+    def _cases_of(self, run: Outcome, arms: Sequence[str]) -> list[Case]:
+        keys = [(run.failure(sign).name, arms) for sign in run.anomalies]
+        return [self._cases[key] for key in keys if key in self._cases]
+
+    def _made_frequent(self, run: Outcome, arms: Sequence[str]) -> Outcome | None:
+        """Return a run of the schedule under which a failure that may be new recurs most often, if any does.
+
+        A starved run must be repeated as it was, to be cleared.
+        """
+        if not self._await_turn() or run.is_doubtful:
+            return None
+        unknown = self._unknown_signs(run)
+        lines = frozenset() if unknown else run.repeated_lines - self._old_lines
+        if not (unknown or lines):
+            return None
+        sign = next(iter(unknown), run.anomalies[0])
+
+        def shows(again: Outcome) -> bool:
+            return again.has(run.failure(sign)) and (not lines or bool(lines & again.repeated_lines))
+
+        search, place = FrequencySearch(run, sign, shows), self._queue.place
+        until = time.monotonic() + SEARCH_SHARE * (self._runs.until - time.monotonic())
+        while not search.is_over and time.monotonic() < until and self._await_turn():
+            if place.urgency() is Urgency.OLD:  # the repetitions of another run have shown that meanwhile
+                return None
+            self._note(f"trying longer and repeated faults, to make {sign} frequent")
+            specs = [self._in_arm(spec, arms[-1]) for spec in search.propose(PAIR * place.pairs)]
+            ended = self._execute({f"search-{number}": one for number, one in enumerate(specs, 1)}, 1)
+            search.record(ended)
+            place.fruitless = 0 if any(map(shows, ended)) else place.fruitless + 1
+        if search.best is None or (shown := search.best.shown) is None:
+            return None
+        spec = search.best.spec
+        return replace(
+            run, spec=spec, directory=shown.directory, why=shown.why, anomalies=[sign], side_effects=()
+        )
 
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
-        """Execute as many rounds at once as the machine has room for."""
-        if not (self.has_base and self._runs.has_time()):
+        """Execute as many rounds at once as the machine has room for. An old failure leaves most to the hunt."""
+        if not self._await_turn():
             return []
+        place = self._queue.place
+        pairs = place.pairs
+        if place.urgency() is Urgency.OLD:
+            overdue_s = time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
+            is_compared = all(case.total.rounds for case in self._cases_of(run, arms))
+            if overdue_s > GRACE_S and is_compared and not done:
+                self._unrepeated += not place.has_base_failed
+                return []
+            if overdue_s < 0:
+                pairs //= OLD_SHARE
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
-        pairs = self._runs.pairs_that_fit(self._latest if done else [run])
-        if not done:  # a few rounds decide most old failures
-            pairs //= 2
-        numbers = range(done, done + max(1, 2 * pairs // len(arms)))
-        subject = self._subject
-        specs = {BASE: subject.on_base(run.spec), CHANGE: subject.on_change(run.spec)}
-        specs[MIXED] = subject.unmarked(run.spec)
+        numbers = range(done, done + max(1, PAIR * pairs // len(arms)))
+        specs = {arm: self._in_arm(run.spec, arm) for arm in arms}
         named = {f"{arm}-{number + 1}": with_timing(specs[arm], number) for number in numbers for arm in arms}
-        self._latest = self._runs.execute(named, 2 * max(1, pairs), len(arms))
-        ended = dict(zip(named, self._latest, strict=True))
-        return [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
+        ended = dict(zip(named, self._execute(named, len(arms), is_alone=run.is_doubtful), strict=True))
+        rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
+        failure = run.failure(run.anomalies[0])
+        place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
+        place.has_base_failed |= any(runs[BASE].has(failure) for runs in rounds)
+        return rounds
+
+    def _await_turn(self) -> bool:
+        """Wait for more urgent repetitions, and return whether there can be further runs."""
+        self._queue.await_turn()
+        return self.has_base and self._runs.has_time()
+
+    def _in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        subject = self._subject
+        return {BASE: subject.on_base, CHANGE: subject.on_change, MIXED: subject.unmarked}[arm](spec)
+
+    def _execute(
+        self, specs: Mapping[str, RunSpec], together: int, *, is_alone: bool = False
+    ) -> Sequence[Outcome]:
+        """Execute a turn's runs. With ``is_alone``, the hunt pauses for them, unless their failure is old."""
+        place = self._queue.place
+        pauses_hunt = is_alone and place.urgency() is Urgency.UNDECIDED
+        with self._queue.executing(self._runs.machine, WHOLE if pauses_hunt else len(specs)):
+            ended = self._runs.execute(specs, len(specs), together)
+        place.pairs = self._runs.pairs_that_fit(ended)
+        return ended
 
     def origin(self, case: Case) -> Origin:
         origin = super().origin(case)
@@ -126,6 +228,9 @@ class Attribution(Experiment):
         finding.level = "warning"
         if origin == "old" and not case.total.failed[BASE]:  # the count of repetitions does not show it
             finding.text = OLD_ELSEWHERE.format(case.failure.sign)
+        if origin == "old" and self._unrepeated:
+            runs = count(self._unrepeated, "further run")
+            finding.details.append(f"The budget ended before {runs} with an old failure could be repeated.")
         if origin == "undecided" and self._may_accept(case):
             finding.text = self._why_undecided(case)
             finding.key = OF_THE_BASE + case.failure.name

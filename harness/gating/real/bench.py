@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from threading import RLock
 
-from harness.campaigns.shared_machine import WHOLE
 from harness.gating.attribution import ALONE, Case
 from harness.gating.real.attribution import Attribution
-from harness.gating.real.runs import PAIR, Run, Runs
+from harness.gating.real.runs import Run, Runs
 from harness.gating.real.subject import Subject
 from harness.hunting.preparation import Prepared
 from harness.planning.spec import RunSpec
@@ -34,9 +32,6 @@ class Bench:
     """the base's first run, if the base fails without faults"""
     is_rejected: bool = False
     """whether an answer has a finding that stops the change"""
-
-    def __post_init__(self) -> None:
-        self._attributing = RLock()
 
     @property
     def has_failed(self) -> bool:
@@ -74,14 +69,13 @@ class Bench:
         """Attribute the failures of a run of the change, if it has any."""
         if not run.anomalies:
             return
-        with self._attributing:
-            self.cases += self.attribute(run, ALONE)
-            self.stop_if_failed()
+        self.cases.extend(self.attribute(run, ALONE))
+        self.stop_if_failed()
 
     def attribute(self, run: Run, arms: Sequence[str]) -> list[Case]:
-        """Repeat one failed run at a time. The hunt pauses if a lack of CPU may have caused the failure."""
-        with self._attributing, self.runs.machine.reserving(WHOLE if run.is_doubtful else PAIR):
-            return [] if self.has_new_failure else self.attribution.examine(run, arms)
+        """Repeat a failed run. A new failure of another run ends that, and makes its result needless."""
+        cases = [] if self.has_new_failure else self.attribution.examine(run, arms)
+        return [] if self.has_new_failure else cases
 
     def stop_if_failed(self) -> None:
         """End the runs of all questions if they can no longer make the change pass."""

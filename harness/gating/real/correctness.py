@@ -39,6 +39,8 @@ from splitbrain_io.console import console
 
 RUNS_MIN = 2
 """how many runs with effective faults need a verdict, however short the budget is"""
+WAITING_MAX = 256
+"""how many failed runs can wait for their repetitions, each in a thread"""
 START_S = 30.0
 """the next run may take this much longer than twice the last"""
 
@@ -71,7 +73,7 @@ class RealHunt:
         self._until = inquiry.until
         self._spare_s = max(0.0, bounds.seconds - HUNT_SHARE * bench.subject.seconds)
         """how much longer it may be left without a cluster before it is extended"""
-        self._examiner = ThreadPoolExecutor(1, "splitbrain-attribution")
+        self._examiner = ThreadPoolExecutor(WAITING_MAX, "splitbrain-attribution")
         self._examined: list[Future[None]] = []
         machine = self._runner.machine = bench.runs.machine
         machine.limit, machine.on_wait = self.scheduler.clusters.limit, self._make_up_for
@@ -158,15 +160,10 @@ class RealHunt:
         return [name for name in self._fault_types() if runs[name] < self._bench.subject.floor.fault_runs]
 
     def _add(self, run: Run) -> None:
-        """Have a failed run attributed. The hunt pauses if it finds failures faster than that."""
+        """Have a failed run attributed."""
         self.runs.append(run)
-        if not run.anomalies:
-            return
-        machine = self._bench.runs.machine
-        is_behind = not all(examined.done() for examined in self._examined)
-        release = machine.reserve(machine.limit if is_behind else PAIR)
-        self._examined.append(self._examiner.submit(self._examine, run))
-        self._examined[-1].add_done_callback(lambda _: release())
+        if run.anomalies:
+            self._examined.append(self._examiner.submit(self._examine, run))
 
     def _examine(self, run: Run) -> None:
         with self._bench.runs.stopping_on_error():

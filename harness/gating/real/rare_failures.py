@@ -1,56 +1,100 @@
-"""Shrinks a failure in the guest that needs a rare timing, until it also occurs with other timings.
+"""Looks for a schedule under which a failure is frequent, because only then can a few runs compare two versions.
 
-Only then can the two versions be compared: they never have the same timing, even with the same seed.
+It runs only the version that has failed. These runs choose the schedule, so none of them counts in the comparison.
 """
 
 from __future__ import annotations
 
-import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass
+from itertools import count
 
-from harness.campaigns.cluster_pool import clusters_for
+from msgspec.structs import replace
+
 from harness.errors import UsageError
 from harness.gating.attribution import Outcome
-from harness.gating.real.runs import Runs
+from harness.gating.real.stronger_schedules import LENGTH_MS, stronger_schedules
 from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
-from harness.running.replay import load_spec
-from harness.shrinking.search import shrink
+from harness.shrinking.real_candidates import Failure, proof_of
 
-TIMINGS = 4
-"""A failure recurs if at least half of this many other timings have it."""
-SHRINKING_SHARE = 0.5
-"""the share of the remaining time that shrinking may take; the rest is for the comparison"""
-CANDIDATES = 12
-"""After this many runs, the search pauses to see whether its best run recurs."""
-
-
-def made_frequent(run: Outcome, runs: Runs) -> Outcome:
-    """Return the outcome with a schedule under which its failure recurs, or else with the smallest one found."""
-    until = time.monotonic() + SHRINKING_SHARE * (runs.until - time.monotonic())
-    directory, spec = run.directory, run.spec
-    while time.monotonic() < until and runs.has_time() and not _recurs(run, spec, runs):
-        smallest = None
-        with suppress(UsageError), clusters_for(spec, None) as clusters:
-            smallest, _ = shrink(
-                directory,
-                1,
-                lambda *_: None,
-                tries=CANDIDATES,
-                ends=lambda: not runs.has_time(),
-                until=until,
-                clusters=clusters,
-                report=False,
-            )
-        if smallest is None:
-            break
-        directory, spec = smallest, load_spec(smallest)[0]
-    return replace(run, spec=spec)
+LEAD = 3
+"""A failure is frequent once it has this many more failed than passed runs. One of 15 % gets there once in 180."""
+RUNS_MAX = 30
+FIRST_TIMING = 1 << 32
+"""In the guest, the comparison has the timings below this one."""
+USUAL_S = 1.5 * LENGTH_MS / 1000
+"""A longer schedule must fail more often to be worth its time."""
 
 
-def _recurs(run: Outcome, spec: RunSpec, runs: Runs) -> bool:
-    """Its seeds are not those of the comparison, which must not count runs that were chosen for failing."""
-    specs = {f"timing-{number}": with_timing(spec, (1 << 32) + number) for number in range(TIMINGS)}
-    failed = sum(again.has(run.failure(run.anomalies[0])) for again in runs.execute(specs, together=1))
-    return 2 * failed >= TIMINGS
+@dataclass
+class Candidate:
+    spec: RunSpec
+    begun: int = 0
+    failed: int = 0
+    shown: Outcome | None = None
+    """its latest run with the failure"""
+
+    @property
+    def lead(self) -> int:
+        return self.failed - (self.begun - self.failed)
+
+    @property
+    def promise(self) -> float:
+        """The estimated chance that it fails, for its time. A run that has not ended counts as passed."""
+        chance = (self.failed + 0.5) / (self.begun + 1)
+        return chance / max(1.0, self.spec.time_limit / USUAL_S)
+
+
+class FrequencySearch:
+    """Tries stronger schedules for the anomaly ``sign`` of a run. ``shows`` says whether a run has that failure."""
+
+    def __init__(self, run: Outcome, sign: str, shows: Callable[[Outcome], bool]) -> None:
+        self._shows = shows
+        self._candidates = [Candidate(spec) for spec in stronger_schedules(*_suspects(run, sign))]
+        self._running: list[Candidate] = []
+        self._timings = count(FIRST_TIMING)
+
+    @property
+    def is_over(self) -> bool:
+        leads = [candidate.lead for candidate in self._candidates]
+        is_frequent = max(leads) >= LEAD or sum(leads) >= LEAD
+        return is_frequent or sum(candidate.begun for candidate in self._candidates) >= RUNS_MAX
+
+    @property
+    def best(self) -> Candidate | None:
+        """The most promising schedule that has shown the failure."""
+        failing = [candidate for candidate in self._candidates if candidate.failed]
+        return max(failing, key=lambda candidate: (candidate.lead >= LEAD, candidate.promise), default=None)
+
+    def propose(self, runs: int) -> list[RunSpec]:
+        """Return so many runs to execute together. ``record`` must get their outcomes, in this order."""
+        self._running = []
+        for _ in range(runs):
+            candidate = max(self._candidates, key=lambda one: one.promise)
+            candidate.begun += 1
+            self._running.append(candidate)
+        return [with_timing(candidate.spec, next(self._timings)) for candidate in self._running]
+
+    def record(self, outcomes: Sequence[Outcome]) -> None:
+        for candidate, outcome in zip(self._running, outcomes, strict=True):
+            if self._shows(outcome):
+                candidate.failed += 1
+                candidate.shown = outcome
+
+
+def _suspects(run: Outcome, sign: str) -> tuple[RunSpec, list[int]]:
+    """Return the run with each suspect aimed at the role that it has hit, and the positions of the suspects.
+
+    Without a record, as after a failed start, the latest fault is the likeliest cause.
+    """
+    faults = list(run.spec.faults)
+    with suppress(UsageError, OSError):
+        if faults and (
+            suspects := Failure(run.spec, run.directory, proof_of(run.directory, sign)).suspects()
+        ):
+            for number, fault in suspects.items():
+                faults[number] = fault
+            return replace(run.spec, faults=faults), list(suspects)
+    return run.spec, list(reversed(range(len(faults))))

@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from dataclasses import replace as with_fields
 from functools import partial
@@ -17,6 +17,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from checkers.result import Result
+from checkers.runs.fault_effect import FaultEffect
+from checkers.runs.stats import Stats
 from harness.campaigns.campaign import Planned
 from harness.campaigns.dask_copies import CopyPool, Task
 from harness.campaigns.jobs import Batch, Failure, Job, attempt, results, with_report
@@ -25,12 +28,14 @@ from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
 from harness.campaigns.worker_pool import LocalPool, warm_server
 from harness.comparing.sides import figures_of
+from harness.errors import UsageError
 from harness.gating.attribution import Outcome
 from harness.gating.real.client_files import observed
+from harness.gating.real.repeated_lines import repeated_lines
 from harness.hunting.first_runs import telling
 from harness.hunting.space import SearchSpace, trial_nodes
 from harness.planning.spec import RunSpec
-from harness.running.replay import SCHEDULE_FILE, load_spec
+from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_results
 from harness.storage import node_data
 from nemeses.schedule import Schedule
 
@@ -68,18 +73,31 @@ class Run(Outcome):
                 spec, nemesis=[], swarm=0, faults=list(Schedule.load(directory / SCHEDULE_FILE).faults)
             )
         anomalies = sorted(entry.anomalies, key=lambda sign: sign != entry.sign)
+        results: Sequence[Result] = ()
+        if entry.verdict != "valid":
+            with suppress(UsageError):
+                results = recorded_results(directory)
         return cls(
             spec,
             directory,
-            anomalies if entry.verdict == "invalid" else (),
-            entry.brief if entry.verdict == "unknown" else "",
-            entry.why,
-            [sign for failure in entry.failures for sign in failure.also],
-            is_starved,
-            entry.failures,
-            figures_of(parent, entry),
-            entry,
+            anomalies=anomalies if entry.verdict == "invalid" else (),
+            unknown=entry.brief if entry.verdict == "unknown" else "",
+            why=entry.why,
+            side_effects=[sign for failure in entry.failures for sign in failure.also],
+            is_doubtful=is_starved,
+            failures=entry.failures,
+            is_checked=_is_checked(entry, results),
+            repeated_lines=repeated_lines(directory, results),
+            figures=figures_of(parent, entry),
+            entry=entry,
         )
+
+
+def _is_checked(entry: Entry, results: Sequence[Result]) -> bool:
+    """A node that rightly exits under an injected error masks the later faults, and serves too few requests."""
+    lacking = {result.checker for result in results if result.verdict != "valid"}
+    had_fault = any(faults.effective for faults in entry.bite.values())
+    return had_fault and bool(lacking) and lacking <= {FaultEffect.name, Stats.name}
 
 
 class Workers(LocalPool):
@@ -172,7 +190,7 @@ class Runs:
     def pairs_that_fit(self, ended: Sequence[Outcome]) -> int:
         """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts."""
         uses = [run.entry.use for run in ended if isinstance(run, Run) and run.entry and run.entry.use]
-        if len(uses) < len(ended) or any(run.is_doubtful or run.unknown for run in ended):
+        if len(uses) < len(ended) or any(run.is_doubtful or not run.counts for run in ended):
             return 1
         heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
         clusters = SideBySide(

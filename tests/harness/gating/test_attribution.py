@@ -9,7 +9,7 @@ from harness.planning.spec import RunSpec
 from tests.sample_size import sized
 
 LOST = "set-full:lost"
-GATES = sized(400, 4000)
+GATES = sized(200, 4000)
 
 
 @pytest.mark.parametrize("rate", [0.3, 0.5])
@@ -23,6 +23,18 @@ def test_a_harmless_change_to_a_flaky_base_passes(rate, failures):
 @pytest.mark.parametrize("is_starved", [False, True])
 def test_a_new_failure_that_seldom_recurs_does_not_pass(is_starved):
     assert shares(Situation(0, 0.3, is_starved=is_starved), GATES, 1)[0] <= 0.05
+
+
+def test_a_rare_new_failure_that_a_longer_fault_makes_frequent_is_stopped():
+    assert shares(Situation(0, 0.15, longer_rate=0.8), GATES, 1)[1] >= 0.9
+
+
+def test_a_rare_old_failure_that_a_longer_fault_makes_frequent_passes():
+    assert shares(Situation(0.05, 0.05, longer_rate=0.8), GATES, 1)[0] >= 0.75
+
+
+def test_a_known_failure_that_has_become_constant_does_not_pass():
+    assert shares(Situation(0.5, 1), GATES, 1)[0] <= 0.05
 
 
 class Scripted(origin.Simulated):

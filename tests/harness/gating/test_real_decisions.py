@@ -37,7 +37,12 @@ SPEC = RunSpec(name="kv", bin="/bin/true", env="process")
 
 
 class Scripted:
-    """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields."""
+    """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields.
+
+    No run fails in the search for a frequent schedule, which test_rare_failures.py covers.
+    """
+
+    until = math.inf
 
     def __init__(self, script, most=math.inf):
         self.script, self.most, self.ended = script, most, []
@@ -53,6 +58,8 @@ class Scripted:
         return 1
 
     def execute(self, specs, *_sizes):
+        if any(name.startswith("search") for name in specs):
+            return list(map(Run, specs.values()))
         found = list(map(self._run, specs.values()))
         self.ended += found
         return found
@@ -121,19 +128,19 @@ def test_an_old_failure_hides_no_new_one():
     [finding] = attributed(bench_of(failing(base="S", change="B")), STALE, LOST).findings
     assert finding.stops
     assert LOST in finding.text
-    bench = bench_of(failing(base="LL.", change="L"))
+    bench = bench_of(failing(base="LLLLLL.", change="L"))
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
 
 
 def test_a_base_that_always_fails_needs_one_pair_for_each_further_failure():
     bench = bench_of(failing(base="L", change="L"))
-    for pairs in (2, 3):
+    for pairs in (6, 7):
         assert attributed(bench).verdict == "valid"
         assert len(bench.runs.ended) == 2 * pairs
 
 
 def test_failures_with_one_anomaly_are_counted_together():
-    bench = bench_of(failing(base=".", change="L.L....." * 10))
+    bench = bench_of(failing(base=".", change=("L.L.L.L." + "." * 32) * 4))
     verdicts = [attributed(bench).verdict for _ in range(4)]
     assert (verdicts[0], verdicts[-1]) == ("unknown", "invalid")
     assert len(set(bench.cases)) == 1
@@ -144,7 +151,7 @@ def test_pairs_that_run_at_once_are_all_counted():
     bench.runs.pairs_that_fit = lambda _: 3
     assert attributed(bench).verdict == "invalid"
     [case] = bench.cases
-    assert (case.total.failed[BASE], case.total.failed[CHANGE], case.total.rounds) == (0, 7, 7)
+    assert (case.total.failed[BASE], case.total.failed[CHANGE], case.total.rounds) == (0, 6, 6)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,35 @@
+"""Reads what nodes kept logging during an outage. Unrelated outages share their anomaly, but seldom these lines."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+from checkers.declarations import Severity
+from checkers.result import Result
+from harness.diagnosis import declared
+from harness.diagnosis.severity import worst_first
+from harness.storage import logs
+
+TIMES_MIN = 3
+"""A node keeps repeating a line if it logs it this often."""
+
+
+def repeated_lines(directory: Path, results: Sequence[Result]) -> frozenset[str]:
+    """Return the templates of the lines that some node repeated during a run's first outage."""
+    outages = [
+        anomaly.facts
+        for result, anomaly in worst_first(results)
+        if declared.anomaly_type(result, anomaly.type).severity is Severity.LIVENESS
+        if anomaly.facts.since_ns is not None
+    ]
+    if not outages:
+        return frozenset()
+    outage = min(outages, key=lambda facts: facts.since_ns or 0)
+    since_ns = max(outage.since_ns or 0, outage.healthy_since_ns or 0)
+    times: Counter[tuple[str, str]] = Counter()
+    for line in logs.lines(directory, around=since_ns):
+        if line.time is not None and since_ns <= line.time <= (outage.until_ns or line.time):
+            times[line.node, line.template] += 1
+    return frozenset(template for (_, template), count in times.items() if count >= TIMES_MIN)

@@ -1,0 +1,88 @@
+"""Decides whose turn it is when several failed runs wait for their repetitions, each in its own thread."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from enum import IntEnum
+from threading import Condition, get_ident
+
+from harness.campaigns.shared_machine import SharedMachine
+
+
+class Urgency(IntEnum):
+    """What a failed run's repetitions can still change, the most urgent first."""
+
+    UNDECIDED = 0
+    """The base is not known to have its failure, or the change looks worse."""
+    UNFAMILIAR = 1
+    """The base has its anomaly, but the nodes repeated other log lines."""
+    OLD = 2
+
+
+@dataclass(eq=False)
+class Place:
+    """A failed run in the queue."""
+
+    urgency: Callable[[], Urgency]
+    fruitless: int = 0
+    """how many of its turns in a row have not shown its failure"""
+    pairs: int = 1
+    """how many pairs of its runs fit on the machine"""
+    has_base_failed: bool = False
+    """whether the base has failed in one of its repetitions"""
+
+    def rank(self) -> tuple[Urgency, int]:
+        """A failure that does not recur lets others go first. Old ones take few turns, and keep their order."""
+        urgency = self.urgency()
+        return urgency, 0 if urgency is Urgency.OLD else self.fruitless
+
+
+class RepetitionQueue:
+    """A thread that has joined holds the queue's lock, except while it waits for its turn or its runs."""
+
+    def __init__(self) -> None:
+        self._changed = Condition()
+        self._places: dict[int, Place] = {}
+        """by thread, in the order of arrival"""
+        self._release: Callable[[], None] | None = None
+        """frees the clusters that the hunt leaves to the queue between two turns"""
+
+    @property
+    def place(self) -> Place:
+        """The calling thread's place."""
+        return self._places[get_ident()]
+
+    @contextmanager
+    def joined(self, place: Place) -> Iterator[None]:
+        with self._changed:
+            self._places[get_ident()] = place
+            try:
+                yield
+            finally:
+                del self._places[get_ident()]
+                if not self._places:
+                    self._reserve(None)
+                self._changed.notify_all()
+
+    def await_turn(self) -> None:
+        """Wait until no other place is more urgent. Runs that a less urgent one has begun go on meanwhile."""
+        place = self.place
+        self._changed.notify_all()
+        self._changed.wait_for(lambda: min(self._places.values(), key=Place.rank) is place)
+
+    @contextmanager
+    def executing(self, machine: SharedMachine, clusters: float) -> Iterator[None]:
+        """Let others join during the block, and keep so many clusters from the hunt until the next turn."""
+        self._reserve(machine.reserve(clusters))
+        self._changed.release()
+        try:
+            yield
+        finally:
+            self._changed.acquire()
+
+    def _reserve(self, release: Callable[[], None] | None) -> None:
+        if self._release is not None:
+            self._release()
+        self._release = release

@@ -1,0 +1,252 @@
+"""How the gate makes a failure frequent, and which failed runs get their repetitions first."""
+
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from benchmarks.detection.attribution import FAULTS, SPEC
+from checkers.result import Anomaly, Result
+from harness.campaigns.journal_entry import Bite
+from harness.campaigns.shared_machine import SharedMachine
+from harness.gating.answers import Answer
+from harness.gating.attribution import BASE, CHANGE
+from harness.gating.real import runs as real_runs
+from harness.gating.real.attribution import Attribution
+from harness.gating.real.repeated_lines import repeated_lines
+from harness.gating.real.runs import Run
+from harness.gating.real.stronger_schedules import stronger_schedules
+from harness.gating.real.subject import Subject
+from harness.storage import logs
+from nemeses.fault import Fault, Trigger
+from nemeses.schedule import check_faults
+from tests.text import mentions
+
+LOST, OUTAGE = "set-full:lost", "progress:no-progress-after-heal"
+SECOND = 1_000_000_000
+
+
+class Scripted:
+    """Stands in for ``Runs``. ``script`` gets the version and the specification of a run, and returns its fields."""
+
+    until = math.inf
+
+    def __init__(self, script):
+        self.script, self.machine, self.ended = script, SharedMachine(), []
+
+    def has_time(self):
+        return True
+
+    def pairs_that_fit(self, _ended):
+        return 1
+
+    def execute(self, specs, *_sizes):
+        found = [
+            Run(spec, **self.script(BASE if spec.upgrade_from else CHANGE, spec)) for spec in specs.values()
+        ]
+        self.ended += zip(specs, found, strict=True)
+        return found
+
+
+def attribution_of(script):
+    runs = Scripted(script)
+    return Attribution(Subject(SPEC, "/"), runs, [], str), runs
+
+
+def answer_to(attribution, cases):
+    answer = Answer(summary="")
+    attribution.report(cases, answer)
+    return answer
+
+
+def has_long_pause(spec):
+    return any(fault.family == "pause" and fault.stop_ms - fault.start_ms > 4_000 for fault in spec.faults)
+
+
+def has_two_pauses(spec):
+    return sum(fault.family == "pause" for fault in spec.faults) > 1
+
+
+def has_long_pause_alone(spec):
+    return has_long_pause(spec) and len(spec.faults) == 1
+
+
+@pytest.mark.parametrize("fails", [has_long_pause, has_two_pauses, has_long_pause_alone])
+def test_a_rare_failure_is_compared_and_reported_where_it_is_frequent(fails):
+    attribution, runs = attribution_of(
+        lambda version, spec: {"anomalies": [LOST] * (version == CHANGE and fails(spec))}
+    )
+    [case] = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert attribution.origin(case) == "new"
+    assert fails(case.run.spec)
+    searched = [run for name, run in runs.ended if name.startswith("search")]
+    assert any(run.anomalies for run in searched)
+    assert not any(run.spec.upgrade_from for run in searched)
+    assert case.total.failed[CHANGE] == case.total.rounds == (len(runs.ended) - len(searched)) / 2
+
+
+def test_a_rare_failure_that_a_longer_fault_brings_out_in_the_base_is_old():
+    attribution, _ = attribution_of(lambda _, spec: {"anomalies": [LOST] * has_long_pause(spec)})
+    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert list(map(attribution.origin, cases)) == ["old"]
+
+
+def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():
+    attribution, _ = attribution_of(
+        lambda version, spec: {"anomalies": [LOST] * (version == CHANGE or spec.faults != FAULTS)}
+    )
+    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert list(map(attribution.origin, cases)) == ["new"]
+
+
+def outage(line):
+    return {"anomalies": [OUTAGE], "repeated_lines": frozenset({line})}
+
+
+def test_an_old_outage_hides_no_new_one_with_another_log_line():
+    attribution, _ = attribution_of(
+        lambda version, spec: outage("rejecting vote") if version == CHANGE and has_long_pause(spec) else {}
+    )
+    attribution.saw_on_base(Run(SPEC, **outage("installing snapshot")))
+    familiar = attribution.examine(Run(SPEC, **outage("installing snapshot")))
+    assert list(map(attribution.origin, familiar)) == ["old"]
+    unfamiliar = attribution.examine(Run(SPEC, **outage("rejecting vote")))
+    assert list(map(attribution.origin, unfamiliar)) == ["new"]
+
+
+def test_a_reworded_log_line_makes_no_failure_new_and_is_searched_for_once():
+    lines = {BASE: "installing snapshot", CHANGE: "loading the image"}
+    attribution, runs = attribution_of(
+        lambda version, spec: outage(lines[version]) if has_long_pause(spec) else {}
+    )
+    attribution.saw_on_base(Run(SPEC, **outage(lines[BASE])))
+    for is_searched in (True, False):
+        runs.ended.clear()
+        cases = attribution.examine(Run(SPEC, **outage(lines[CHANGE])))
+        assert answer_to(attribution, cases).verdict == "valid"
+        assert any(name.startswith("search") for name, _ in runs.ended) == is_searched
+
+
+def test_an_old_failure_gets_no_repetition_while_another_is_undecided():
+    old = replace(SPEC, workload="old")
+    old_has_begun, new_has_begun = Event(), Event()
+
+    def script(version, spec):
+        if spec.workload != "old":
+            new_has_begun.set()
+            return {"anomalies": [LOST] * (version == CHANGE)}
+        old_has_begun.set()
+        assert new_has_begun.wait(60)
+        return {"anomalies": [OUTAGE]}
+
+    attribution, runs = attribution_of(script)
+    attribution.saw_on_base(Run(old, anomalies=[OUTAGE]))
+    with ThreadPoolExecutor(1) as thread:
+        examined = thread.submit(attribution.examine, Run(old, anomalies=[OUTAGE]))
+        assert old_has_begun.wait(60)
+        attribution.examine(Run(SPEC, anomalies=[LOST]))
+        examined.result()
+    is_old = [run.spec.workload == "old" for _, run in runs.ended]
+    last_undecided = max(number for number, one in enumerate(is_old) if not one)
+    assert sum(is_old[:last_undecided]) <= 2  # the pair that had begun
+    assert sum(is_old) > 2
+
+
+def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compared():
+    attribution, runs = attribution_of(lambda *_: {})
+    runs.until = time.monotonic() + 60
+    attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
+    attribution.examine(Run(SPEC, anomalies=[LOST]))
+    repeated = len(runs.ended)
+    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert len(runs.ended) == repeated > 0
+    [finding] = answer_to(attribution, cases).findings
+    assert mentions(" ".join(finding.details), "budget", "1 further run")
+
+
+@pytest.mark.parametrize(("is_checked", "verdict"), [(True, "invalid"), (False, "unknown")])
+def test_a_base_that_exits_without_an_anomaly_has_not_failed(is_checked, verdict):
+    of_base = {"unknown": "the power loss was masked", "is_checked": is_checked}
+    attribution, _ = attribution_of(lambda version, _: of_base if version == BASE else {"anomalies": [LOST]})
+    assert answer_to(attribution, attribution.examine(Run(SPEC, anomalies=[LOST]))).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("lacking", "effective", "is_checked"),
+    [
+        (["bite"], 1, True),
+        (["bite", "stats"], 1, True),
+        (["bite"], 0, False),
+        (["bite", "set-full"], 1, False),
+    ],
+)
+def test_a_run_without_a_verdict_counts_only_if_its_history_was_checked(lacking, effective, is_checked):
+    entry = SimpleNamespace(bite={"disk": Bite(effective=effective)})
+    results = [Result("valid", "progress"), *(Result("unknown", name) for name in lacking)]
+    assert real_runs._is_checked(entry, results) == is_checked
+
+
+def test_only_lines_that_one_node_repeats_during_the_outage_describe_it(tmp_path):
+    timed = {
+        "n0": [(1, "took a snapshot")] * 5
+        + [(6, "rejecting vote of n1 in term 7")] * 3
+        + [(7, "lost a peer")] * 2,
+        "n1": [(7, "lost a peer")] * 2 + [(12, "shutting down")] * 3,
+    }
+    for node, lines in timed.items():
+        (directory := tmp_path / "nodes" / node).mkdir(parents=True)
+        text, sizes = "", []
+        for second, line in lines:
+            text += f"{line}\n"
+            sizes.append((second * SECOND, len(text)))
+        (directory / logs.LOG_FILE).write_text(text)
+        logs.write_times(directory, sizes)
+    facts = {"since_ns": 5 * SECOND, "until_ns": 10 * SECOND}
+    checker, _, kind = OUTAGE.partition(":")
+    results = [Result("invalid", checker, [Anomaly(kind, [], data=facts)])]
+    assert repeated_lines(tmp_path, results) == {"rejecting vote of in term"}  # data
+
+
+PAIR = [
+    Fault(start_ms=20_000, stop_ms=23_000, family="kill", shape="one", target="one"),
+    Fault(
+        start_ms=23_000,
+        stop_ms=26_000,
+        family="power-loss",
+        shape="one",
+        target="one",
+        trigger=Trigger("role", delay_ms=30, hold_ms=300),
+    ),
+]
+
+
+@pytest.mark.parametrize("suspect", range(len(FAULTS) + len(PAIR)))
+def test_stronger_schedules_are_valid_and_keep_a_trigger_with_its_cause(suspect):
+    spec = replace(SPEC, faults=[*FAULTS, *PAIR], time_limit=28)
+    for candidate in stronger_schedules(spec, [suspect]):
+        faults = candidate.faults
+        check_faults(faults)
+        assert faults == sorted(faults, key=lambda fault: fault.start_ms)
+        assert max(fault.end_ms for fault in faults) < 1000 * candidate.time_limit
+        for number, fault in enumerate(faults):
+            if fault.trigger:
+                assert (faults[number - 1].stop_ms, fault.trigger.delay_ms) == (fault.start_ms, 30)
+
+
+def test_a_run_without_faults_can_only_go_on_for_longer():
+    spec = replace(SPEC, faults=[], time_limit=5)
+    longer, same = stronger_schedules(spec, [])
+    assert (longer.faults, same) == ([], spec)
+    assert longer.time_limit > spec.time_limit
+
+
+def test_the_steps_of_an_upgrade_stay_together():
+    step = Fault(start_ms=500, stop_ms=600, family="upgrade", shape="canary", target=("n1",))
+    spec = replace(SPEC, faults=[step, *FAULTS])
+    families = [fault.family for fault in spec.faults]
+    for candidate in stronger_schedules(spec, [2]):
+        assert [fault.family for fault in candidate.faults] == families
