@@ -7,7 +7,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from checkers.declarations import Severity
 from harness.campaigns.shared_machine import WHOLE
+from harness.diagnosis import declared
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding, headline, symptom
 from harness.gating.attribution import (
@@ -87,15 +89,14 @@ class Attribution(Experiment):
         The first comparison shows quickly whether the base has the failure at all. It cannot show a rise if both
         versions then always fail, and the second one can. Several threads may call this.
         """
-        place = Place(partial(self._urgency, run, arms), pairs=self._runs.pairs_that_fit([run]))
+        urgency = partial(self._urgency, run, arms)
+        place = Place(run, urgency, pairs=self._runs.pairs_that_fit([run]))
         with self._queue.joined(place):
             frequent = self._made_frequent(run, arms)
             cases = super().examine(frequent, arms) if frequent else []
             is_repeated = frequent and (frequent.spec, frequent.anomalies) == (run.spec, run.anomalies)
             if not (is_repeated or any(case.is_new for case in cases)):
                 cases = super().examine(run, arms, same)
-            if place.has_base_failed:  # the change may only have reworded these lines
-                self._old_lines |= run.repeated_lines
         return cases
 
     def _unknown_signs(self, run: Outcome) -> list[str]:
@@ -117,33 +118,47 @@ class Attribution(Experiment):
 
         A starved run must be repeated as it was, to be cleared.
         """
+        place = self._queue.place
         if not self._await_turn() or run.is_doubtful:
             return None
         unknown = self._unknown_signs(run)
-        lines = frozenset() if unknown else run.repeated_lines - self._old_lines
+        sign = next(iter(unknown), run.anomalies[0])
+        is_outage = declared.of_signature(sign).severity is Severity.LIVENESS
+        lines = run.repeated_lines - self._old_lines if is_outage else frozenset()
         if not (unknown or lines):
             return None
-        sign = next(iter(unknown), run.anomalies[0])
 
         def shows(again: Outcome) -> bool:
             return again.has(run.failure(sign)) and (not lines or bool(lines & again.repeated_lines))
 
-        search, place = FrequencySearch(run, sign, shows), self._queue.place
+        search = FrequencySearch(run, sign, shows)
         until = time.monotonic() + SEARCH_SHARE * (self._runs.until - time.monotonic())
+        # Many failures are old and certain to recur, which one run of the base shows.
+        of_base = {BASE: self._in_arm(run.spec, BASE)} if unknown else {}
         while not search.is_over and time.monotonic() < until and self._await_turn():
-            if place.urgency() is Urgency.OLD:  # the repetitions of another run have shown that meanwhile
-                return None
+            if place.urgency() is Urgency.OLD:
+                break
             self._note(f"trying longer and repeated faults, to make {sign} frequent")
-            specs = [self._in_arm(spec, arms[-1]) for spec in search.propose(PAIR * place.pairs)]
-            ended = self._execute({f"search-{number}": one for number, one in enumerate(specs, 1)}, 1)
-            search.record(ended)
+            proposed = enumerate(search.propose(PAIR * place.pairs - len(of_base)), 1)
+            specs = {f"search-{number}": self._in_arm(spec, arms[-1]) for number, spec in proposed}
+            ended = self._execute(specs | of_base, 1)
+            search.record(ended[: len(specs)])
             place.fruitless = 0 if any(map(shows, ended)) else place.fruitless + 1
-        if search.best is None or (shown := search.best.shown) is None:
+            self._see_repetitions_on_base(ended[len(specs) :])
+            of_base = {}
+        if search.best is None or (shown := search.best.shown) is None or place.urgency() is Urgency.OLD:
             return None
-        spec = search.best.spec
-        return replace(
-            run, spec=spec, directory=shown.directory, why=shown.why, anomalies=[sign], side_effects=()
-        )
+        only_this = replace(run, anomalies=[sign], side_effects=())
+        return replace(only_this, spec=search.best.spec, directory=shown.directory, why=shown.why)
+
+    def _see_repetitions_on_base(self, runs: Sequence[Outcome]) -> None:
+        """If the base fails under the same faults, the failed run's lines may only be reworded."""
+        place = self._queue.place
+        for run in runs:
+            self.saw_on_base(run)
+            if run.has(place.run.failure(place.run.anomalies[0])):
+                place.has_base_failed = True
+                self._old_lines |= place.run.repeated_lines
 
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute as many rounds at once as the machine has room for. An old failure leaves most to the hunt."""
@@ -167,7 +182,7 @@ class Attribution(Experiment):
         rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
         failure = run.failure(run.anomalies[0])
         place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
-        place.has_base_failed |= any(runs[BASE].has(failure) for runs in rounds)
+        self._see_repetitions_on_base([runs[BASE] for runs in rounds])
         return rounds
 
     def _await_turn(self) -> bool:

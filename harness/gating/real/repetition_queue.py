@@ -9,6 +9,7 @@ from enum import IntEnum
 from threading import Condition, get_ident
 
 from harness.campaigns.shared_machine import SharedMachine
+from harness.gating.attribution import Outcome
 
 
 class Urgency(IntEnum):
@@ -25,6 +26,7 @@ class Urgency(IntEnum):
 class Place:
     """A failed run in the queue."""
 
+    run: Outcome
     urgency: Callable[[], Urgency]
     fruitless: int = 0
     """how many of its turns in a row have not shown its failure"""

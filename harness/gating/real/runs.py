@@ -196,7 +196,7 @@ class Runs:
         clusters = SideBySide(
             None, heaviest, min(CLUSTERS_MAX, self.pool.capacity()), nodes=ended[0].spec.nodes
         )
-        return max(1, clusters.limit // 2)
+        return max(1, min(clusters.limit, self.machine.limit) // PAIR)
 
     def execute(self, specs: Mapping[str, RunSpec], at_once: int = PAIR, together: int = PAIR) -> list[Run]:
         """Execute the named runs side by side, in groups that start ``together`` and take turns at who is first."""

@@ -86,13 +86,24 @@ def test_a_rare_failure_is_compared_and_reported_where_it_is_frequent(fails):
     searched = [run for name, run in runs.ended if name.startswith("search")]
     assert any(run.anomalies for run in searched)
     assert not any(run.spec.upgrade_from for run in searched)
-    assert case.total.failed[CHANGE] == case.total.rounds == (len(runs.ended) - len(searched)) / 2
+    assert (
+        case.total.failed[CHANGE]
+        == case.total.rounds
+        == sum(name.startswith(CHANGE) for name, _ in runs.ended)
+    )
 
 
 def test_a_rare_failure_that_a_longer_fault_brings_out_in_the_base_is_old():
     attribution, _ = attribution_of(lambda _, spec: {"anomalies": [LOST] * has_long_pause(spec)})
     cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["old"]
+
+
+def test_a_failure_that_the_base_shows_at_once_ends_the_search():
+    attribution, runs = attribution_of(lambda *_: {"anomalies": [LOST]})
+    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert list(map(attribution.origin, cases)) == ["old"]
+    assert sum(run.spec.faults != FAULTS for _, run in runs.ended) == 1
 
 
 def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():

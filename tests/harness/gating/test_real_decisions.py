@@ -58,7 +58,7 @@ class Scripted:
         return 1
 
     def execute(self, specs, *_sizes):
-        if any(name.startswith("search") for name in specs):
+        if "search-1" in specs:
             return list(map(Run, specs.values()))
         found = list(map(self._run, specs.values()))
         self.ended += found
