@@ -146,6 +146,7 @@ def gate(
     from harness.gating.floor import PROTOCOL_RUNS, Floor  # noqa: PLC0415
     from harness.gating.gate import Gate  # noqa: PLC0415
     from harness.gating.real.subject import Choices  # noqa: PLC0415
+    from harness.gating.recording import recorded  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
     from harness.hunting.orchestration import listed_names  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
@@ -223,7 +224,8 @@ def gate(
             remote,
             decision.ref,
         )
-        with _reporting_if_interrupted(directory, ResultFiles("gate", junit, summary)):
+        files = ResultFiles("gate", junit, summary)
+        with recorded(scope, outputs, directory), _reporting_if_interrupted(directory, files):
             decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
     return VERDICT_CODES[decision.verdict]

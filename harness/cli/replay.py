@@ -21,7 +21,9 @@ from harness.cli.common import (
     detail,
     open_store,
     say,
+    say_error,
 )
+from harness.cli.gate_versions import with_gate_versions
 from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.diagnosis import message_flow
@@ -53,6 +55,7 @@ def register(app: typer.Typer) -> None:
 
 
 def replay(
+    context: typer.Context,
     run: Annotated[str, typer.Argument(help="Run id or directory, or `latest`.", metavar="RUN")],
     env: Annotated[
         str | None,
@@ -103,6 +106,7 @@ def replay(
     place = None if env is None else one_of_envs(env, "replay: --env")
     where = open_store(store.absolute())
     folder = run_folder(where.find(run), where).absolute()
+    context.with_resource(with_gate_versions(folder, say if until is None else say_error))
     spec, made_by = load_spec(folder)
     simulated = spec.simulated and place in (None, "sim")
     if until is not None or command is not None or branch:

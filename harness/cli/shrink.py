@@ -17,6 +17,7 @@ from harness.campaigns.runner import read_journal
 from harness.campaigns.time_left import left_text
 from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, status_line
+from harness.cli.gate_versions import with_gate_versions
 from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
 from harness.diagnosis.brief import Room, brief
@@ -48,6 +49,7 @@ def register(app: typer.Typer) -> None:
 
 
 def shrink(
+    context: typer.Context,
     run: Annotated[str, typer.Argument(help="Id or directory of a failed run, or `latest`.", metavar="RUN")],
     jobs: Annotated[
         int | None,
@@ -69,6 +71,7 @@ def shrink(
     """Minimize a failed run. Save the result and a regression test in the run's ``shrunk/`` subfolder."""
     began, where = time.monotonic(), open_store(store)
     folder = short_path(run_folder(where.find(run), where))
+    context.with_resource(with_gate_versions(folder))
     whole, made_by = load_spec(folder)
     minutes = minutes or (math.inf if whole.simulated else REAL_MINUTES)
     if not whole.simulated:

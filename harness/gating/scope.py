@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.errors import UsageError
 from harness.gating.change import Change, common_commit
 from harness.gating.gate import Affected, affected
-from harness.gating.real.builds import id_of_image
+from harness.gating.real.builds import Build, Order, id_of_image
 from harness.gating.real.changed_files import ChangedFiles
 from harness.gating.real.subject import Choices, Subject
 from harness.gating.real.two_versions import TwoVersions, with_ready_base
@@ -30,6 +30,7 @@ class Scope:
     subjects: list[Subject] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
     """the changed files, if they are the reason why no real system is run"""
+    builds: list[tuple[Order, Build]] = field(default_factory=list)
 
     @property
     def names(self) -> list[str]:
@@ -75,6 +76,7 @@ def scope_of(
         elif real:
             scope.skipped = files.skipped
         scope.subjects += [both.runtime(hosted, choices)] if hosted else []
+        scope.builds = both.all_builds
     return scope
 
 

@@ -125,7 +125,7 @@ def listed_names(flag: str, given: object) -> list[str]:
 def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResult:
     """Hunt for failures, and keep the runs in ``store``. Raises UsageError.
 
-    Ctrl-C during the search ends it and sets ``interrupted``; the failures so far are then not shrunk.
+    Ctrl-C ends the search or the shrinking, and sets ``interrupted``; the failures so far are then not shrunk.
     """
     warn_of_unused([request.base])
     scheduler = _scheduler(request, observer)
@@ -141,7 +141,11 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
         judgement = runner.finish()
         request = replace(request, shrink=False)
     wanted_s = max(CAMPAIGN_S, scheduler.shrinking_s(), SHRINK_SHARE * (time.monotonic() - began))
-    failures = _failures(request, runner, wanted_s, observer)
+    try:
+        failures = _failures(request, runner, wanted_s, observer)
+    except KeyboardInterrupt:
+        interrupted = True
+        failures = _failures(replace(request, shrink=False), runner, wanted_s, observer)
     state = runner.state
     if request.remembers:
         remember(store, runner.folder, state.runs, state.known, utc_now())

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, chdir, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext
 from itertools import zip_longest
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -35,6 +35,8 @@ COMPARED = (SCHEDULE_FILE, *DROPPED)
 
 LINE_MAX = 400
 """characters of a differing line that are shown"""
+
+_movers: list[Callable[[Any], Any]] = []
 
 
 class Difference(msgspec.Struct, kw_only=True):
@@ -86,9 +88,21 @@ def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
     data = load_yaml(path, "a run's run.yaml file")
     if not isinstance(data, dict):
         raise UsageError(f"{path}: not a valid run.yaml: expected a mapping")
+    for move in _movers:
+        data = move(data)
     made_by = data.pop("made_by", None)
     spec = decode(data, RunSpec, str(path), known)
     return spec, made_by if isinstance(made_by, dict) else {}
+
+
+@contextmanager
+def moving_paths(move: Callable[[Any], Any]) -> Iterator[None]:
+    """During the block, ``load_spec`` lets ``move`` replace another machine's paths in what it has read."""
+    _movers.append(move)
+    try:
+        yield
+    finally:
+        _movers.pop()
 
 
 def in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
@@ -102,6 +116,7 @@ def changed_files(made_by: dict[str, Any]) -> list[str]:
     files, folder = made_by.get("files"), Path(str(made_by.get("folder", "")))
     if not isinstance(files, dict):
         return []
+    folder = folder if folder.is_dir() else Path()  # the replay then runs here
     return [name for name, digest in files.items() if file_sha256(folder / name) != digest]
 
 

@@ -54,6 +54,7 @@ class TwoVersions:
         self._old, self._new = files.old, files.new
         self._builds: list[tuple[Order, Build]] = []
         """those of the latest subject"""
+        self.all_builds: list[tuple[Order, Build]] = []
 
     def subject(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
         """Build both versions of a system. Raises UsageError."""
@@ -118,6 +119,7 @@ class TwoVersions:
     ) -> Build:
         build = builder.build(name, sources, edited)
         self._builds.append((Order(with_fields(builder, note=print), name, sources, edited), build))
+        self.all_builds.append(self._builds[-1])
         return build
 
     def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
@@ -133,8 +135,9 @@ class TwoVersions:
             raise UsageError(f"gate: --system: {spec.system} is no source file of {self._change.root}")
         if command is not None:
             of_base, builder = self._builders(command)
-            old = Path(of_base.build("the base", self._old).version, names[0])
-            built = builder.build("the change", self._new)
+            self._builds = []
+            old = Path(self._build(of_base, "the base", self._old).version, names[0])
+            built = self._build(builder, "the change", self._new)
             if not built.products and command != NO_BUILD:
                 raise UsageError(
                     f"gate: --build: {command!r} made no file in {built.version}; expected its results there"
