@@ -13,7 +13,7 @@ from journal import Journal
 from network import Message, Network, Reply
 
 HEARTBEAT_S, ELECTION_S = 0.08, 0.4
-BATCH_S = 0.003
+BATCH_S = 0.008
 """Requests wait this long for others, with which they share a sync."""
 ENTRIES_MAX = 30
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
