@@ -19,8 +19,8 @@ from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
 from harness.shrinking.real_candidates import Failure, proof_of
 
-LEAD = 3
-"""A failure is frequent once it has this many more failed than passed runs. One of 15 % gets there once in 180."""
+ENOUGH = 3
+"""The search ends once a schedule has failed this often, or all together have so many more failures than passes."""
 RUNS_MAX = 30
 FIRST_TIMING = 1 << 32
 """In the guest, the comparison has the timings below this one."""
@@ -35,10 +35,6 @@ class Candidate:
     failed: int = 0
     shown: Outcome | None = None
     """its latest run with the failure"""
-
-    @property
-    def lead(self) -> int:
-        return self.failed - (self.begun - self.failed)
 
     @property
     def promise(self) -> float:
@@ -58,15 +54,16 @@ class FrequencySearch:
 
     @property
     def is_over(self) -> bool:
-        leads = [candidate.lead for candidate in self._candidates]
-        is_frequent = max(leads) >= LEAD or sum(leads) >= LEAD
-        return is_frequent or sum(candidate.begun for candidate in self._candidates) >= RUNS_MAX
+        failures = [candidate.failed for candidate in self._candidates]
+        runs = sum(candidate.begun for candidate in self._candidates)
+        passes = runs - sum(failures)
+        return max(failures) >= ENOUGH or sum(failures) - passes >= ENOUGH or runs >= RUNS_MAX
 
     @property
     def best(self) -> Candidate | None:
         """The most promising schedule that has shown the failure."""
         failing = [candidate for candidate in self._candidates if candidate.failed]
-        return max(failing, key=lambda candidate: (candidate.lead >= LEAD, candidate.promise), default=None)
+        return max(failing, key=lambda candidate: candidate.failed * candidate.promise, default=None)
 
     def propose(self, runs: int) -> list[RunSpec]:
         """Return so many runs to execute together. ``record`` must get their outcomes, in this order."""
