@@ -63,9 +63,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     start_ms: Milliseconds
     stop_ms: Milliseconds
     family: str
+    """the fault type, such as ``kill``"""
     shape: str
+    """its variant, such as ``leader``"""
     target: Target
+    """a list of nodes, or a way to choose them, such as ``one``"""
     parameters: dict[str, int | str] = {}
+    """the variant's settings"""
     trigger: Trigger | None = None
     permanent: bool = False
     when_ready: bool = False

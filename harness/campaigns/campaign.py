@@ -63,7 +63,9 @@ class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """A group of runs in a campaign file. Omitted fields default to the campaign-level values."""
 
     name: Name | None = None
+    """The name by which ``--group`` selects these runs."""
     defaults: dict[str, Any] = {}
+    """The fields of these runs, in addition to the campaign's ``defaults``."""
     matrix: dict[str, Any] | None = None
     seeds: Count | Seeds | list[Seed] | None = None
     expect: Expect | None = None
@@ -76,23 +78,37 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """A campaign file."""
 
     name: Name
+    """The campaign's directory in the store."""
     defaults: dict[str, Any] = {}
+    """The fields that all runs share."""
     matrix: dict[str, Any] = {}
+    """A list of values for each field that varies. Every combination, or cell, runs once per seed."""
     seeds: Count | Seeds | list[Seed] = Seeds()
+    """A count, ``{start, count}`` or a list of seeds."""
     expect: Expect = "valid"
+    """The expected verdict. With ``invalid``, each cell must fail for some seed."""
     signs: list[str] | None = None
+    """The anomalies that an expected failure must show, as ``checker:anomaly``."""
     vary: bool = False
     """Whether each seed randomises unspecified network, disk, timeout, cluster and client settings."""
     table: dict[str, str] = {}
     """The rows of the table of systems by faults: a label for each fault type or variant."""
     keep: Keep = "failing"
+    """Which runs keep their history, their trace and their nodes' data."""
     baseline: bool = True
+    """Whether to add a run without faults for each system, workload, environment and cluster size."""
     gate: Gate = Gate()
     """The pass criteria. A file has them under ``criteria``, or under ``gate``, their only key up to 0.7.0."""
     limits: Limits = Limits()
+    """The wall-clock time and memory beyond which a simulated run is unknown."""
     clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] = 1
-    """how many runs on real clusters execute at once"""
+    """How many runs on real clusters execute at once."""
     runs: list[Group] | None = None
+    """Groups of runs that have settings of their own."""
+
+    @property
+    def has_matrix(self) -> bool:
+        return bool(self.matrix) or any(group.matrix for group in self.runs or ())
 
 
 class _Criteria(msgspec.Struct):

@@ -1,4 +1,4 @@
-"""The table of systems by faults that opens a campaign's page, and its other summaries if it has a ``table``."""
+"""The table of systems by faults, for a campaign's page, its console output and its summary."""
 
 from __future__ import annotations
 
@@ -101,6 +101,15 @@ def default_table(entries: Iterable[Entry], conclusion: Conclusion | None = None
         workloads = listing(list(dict.fromkeys(run.workload for run in own)), 3)
         by_column[Column(system, (f"{size}, {env}" if largest else env, workloads))] = own
     return _table(runs, by_column, conclusion)
+
+
+def matrix_tables(entries: Iterable[Entry], conclusion: Conclusion | None = None) -> list[FaultTable]:
+    """Build the console's table of a campaign that defines none, in parts. All but the faults make the columns."""
+    runs = [msgspec.structs.replace(entry, rows=_default_rows(entry)) for entry in entries]
+    by_column: dict[Column, list[Entry]] = {}
+    for run in runs:
+        by_column.setdefault(Column(_system(run), (run.task, run.env)), []).append(run)
+    return list(_table(runs, by_column, conclusion).parts())
 
 
 def _default_rows(run: Entry) -> dict[str, str]:

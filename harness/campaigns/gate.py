@@ -34,29 +34,30 @@ class _Demand(Protocol):
 
 
 class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The pass criteria of a campaign.
-
-    - ``min_ok_fraction``: fraction of client operations that must succeed. Without ``max_outage_fraction``, the runs
-      must also have service for this fraction of the time, because blocked clients send few requests.
-    - ``max_outage_fraction``: fraction of any run's main phase in which no request may be served.
-    - ``min_effective``: fraction of injected faults that must have an observable effect; may be set per fault family.
-    - ``max_recovery_s``: time allowed from the end of a fault to the next successful operation.
-    - ``max_convergence_s``: replication lag allowed while no fault is active.
-    - ``invalid``, ``unknown``: number of runs allowed to have that verdict.
-    - ``min_leader_changes``, ``max_leader_changes``: bounds on the number of leader changes per run.
-    - ``identify_byzantine``: whether runs with Byzantine faults must yield proof against each Byzantine node.
-    """
+    """The pass criteria of a campaign."""
 
     invalid: Annotated[int, msgspec.Meta(ge=0)] = 0
+    """The number of runs that may be invalid."""
     unknown: Annotated[int, msgspec.Meta(ge=0)] = 0
+    """The number of runs that may be unknown."""
     min_ok_fraction: Share | None = None
+    """The fraction of client operations that must succeed. Without ``max_outage_fraction``, the runs must also have
+    service for this fraction of the time, because blocked clients send few requests.
+    """
     max_recovery_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
+    """The time allowed from the end of a fault to the next successful operation."""
     max_convergence_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
+    """The replication lag allowed while no fault is active."""
     min_effective: Share | dict[str, Share] = {}
+    """The fraction of injected faults that must have an observable effect, overall or by fault type."""
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    """The fewest leader changes in each run."""
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    """The most leader changes in each run."""
     identify_byzantine: bool = False
+    """Whether runs with Byzantine faults must yield proof against each Byzantine node."""
     max_outage_fraction: Share | None = None
+    """The fraction of any run's main phase in which no request may be served."""
 
     min_bite = property(lambda self: self.min_effective)  # released name
     _released_keywords: ClassVar = {"min_bite": "min_effective"}

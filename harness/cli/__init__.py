@@ -34,13 +34,11 @@ if TYPE_CHECKING:
 
 GROUPS = {
     "Test a system": {
-        "test": "Run one test and check its history.",
-        "hunt": "Search for failures with random workloads, faults and settings.",
         "run": "Run a campaign: a set of test runs with pass criteria.",
         "gate": "Decide whether a change to a system can be merged.",
-        "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
+        "hunt": "Search for failures with random workloads, faults and settings.",
+        "test": "Run one test and check its history.",
         "init": "Create a test for your Compose file, or else an example service with its test.",
-        "vm": "Build the kernel with which real programs run deterministically.",
     },
     "Investigate a failure": {
         "replay": "Repeat a run and compare the results (exactly, if simulated or in the guest).",
@@ -48,21 +46,24 @@ GROUPS = {
         "report": "Regenerate the report.html of a run or a campaign.",
         "serve": "Browse the stored runs with a local web server.",
         "compare": "Compare two campaigns and report regressions in the second.",
-        "known": "List or forget known failures. Campaigns retry these failures first.",
     },
     "Work with histories": {
         "check": "Check a recorded history of operations for violations.",
         "export": "Write a bug report, or convert a history for Jepsen, Elle or Porcupine.",
-        "evidence": "Verify signed evidence of Byzantine behaviour.",
     },
-    "Explore Splitbrain": {
+    "Explore and look up": {
         "list": "List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
+        "schema": "Print the JSON Schema with which an editor checks campaign or schedule files.",
         "cluster": "Start and manage a local cluster for manual experiments.",
-        "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",
     },
-    "Task board for coding agents": {
-        "fleet": "Share notes, locks and tasks among agents.",
-        "advise": "Recommend a strategy and size for a fleet of agents.",
+    "More": {
+        "known": "List or forget known failures. Campaigns retry these failures first.",
+        "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
+        "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",
+        "evidence": "Verify signed evidence of Byzantine behaviour.",
+        "vm": "Build the kernel with which real programs run deterministically.",
+        "fleet": "Run the reference application: a board on which coding agents share notes, locks and tasks.",
+        "advise": "Recommend a strategy and size for a task board's cluster.",
     },
 }
 """heading -> command -> its summary. They are here so that ``--help`` need not import the commands"""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from msgspec.structs import replace
 
+from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.common import (
     DEFAULT_STORE,
     AllRunsOption,
@@ -136,6 +137,7 @@ def gate(
     ] = None,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 2 if the pass is weak.")] = False,
     dask: DaskOption = None,
+    open_report: OpenOption = False,
     verbose: VerboseOption = False,  # noqa: ARG001 (its callback applies it)
     **flags: Any,
 ) -> int:
@@ -228,6 +230,8 @@ def gate(
         with recorded(scope, outputs, directory), _reporting_if_interrupted(directory, files):
             decision.sections = asking.run(scope.protocols, scope.subjects)
     _report(decision, directory, copies)
+    if open_report:
+        open_in_browser(directory / "report.html")
     return VERDICT_CODES[decision.verdict]
 
 

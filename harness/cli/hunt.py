@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.shrink_failures import Minimized, OnProgress
+from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
     say_failure,
@@ -213,6 +214,7 @@ def hunt(
             help="Set a field of all runs, such as `transport=tcp`; repeatable.", metavar="NAME=VALUE"
         ),
     ] = None,
+    open_report: OpenOption = False,
     _verbose: VerboseOption = False,
     **given: Any,
 ) -> int:
@@ -248,4 +250,6 @@ def hunt(
     )
     result = orchestration.hunt(request, open_store(store), _Printer(base.seed, _command(request, fields)))
     _say_result(result)
+    if open_report:
+        open_in_browser(result.directory / "report.html")
     return result.judgement.code

@@ -45,7 +45,7 @@ class ResultFiles(NamedTuple):
         words = iter(argv[1:])
         for word in words:
             flag, has_value, value = word.partition("=")
-            if flag in ("-h", "--help"):
+            if flag in ("-h", "--help", "--dry-run"):
                 return cls()
             if flag in ("--junit", "--summary", "--arg"):  # the value of --arg may look like a flag
                 value = value if has_value else next(words, "")

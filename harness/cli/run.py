@@ -13,10 +13,10 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.campaigns.campaign import Overrides, Planned, load, plan
+from harness.campaigns.campaign import Overrides, Planned, baselines, load, plan
 from harness.campaigns.conclusion import verdict_of
 from harness.campaigns.display import COLOURS, CampaignProgress, show_results, show_table
-from harness.campaigns.fault_table import fault_table
+from harness.campaigns.fault_table import fault_table, matrix_tables
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import Figures, by_workload
@@ -25,6 +25,7 @@ from harness.campaigns.markdown_summary import bite_text, relocated
 from harness.campaigns.runner import CampaignRunner, State
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.workload_totals import workload_lines
+from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
     say_failure,
@@ -47,6 +48,7 @@ from harness.cli.common import (
     say,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
+from harness.cli.dry_run import listing
 from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
@@ -97,6 +99,10 @@ def run(
     resume: Annotated[bool, typer.Option("--resume", help="Resume an interrupted campaign.")] = False,
     no_shrink: NoShrinkOption = False,
     clusters: ClustersOption = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Check the campaign and list its runs, but run nothing.")
+    ] = False,
+    open_report: OpenOption = False,
     _verbose: VerboseOption = False,
 ) -> int:
     """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
@@ -110,6 +116,11 @@ def run(
     content.clusters = clusters or content.clusters
     planned = plan(content, overrides, str(campaign))
     check_plan(planned, str(campaign))
+    if dry_run:
+        unfaulted = baselines(planned) if content.baseline else []
+        say(f"{content.name}: {_seeds(planned)}, {_size(len(planned), len(unfaulted), 0)}")
+        say_lines(listing(planned, unfaulted))
+        return 0
     outputs = [(flag, path) for flag, path in (("--junit", junit), ("--summary", summary)) if path]
     for flag, path in outputs:
         check_output(path, flag)
@@ -147,8 +158,10 @@ def run(
         page = campaign_report(runner.folder)
         _copy_results(runner.folder, junit, summary)
         say_refused(runner.state, campaign)
-        say_outcome(runner.state, judgement, page)
+        say_outcome(runner.state, judgement, page, has_matrix=content.has_matrix)
         say_report(page, next_command(runner.state, runner.folder, failures))
+    if open_report:
+        open_in_browser(page)
     return judgement.code
 
 
@@ -194,10 +207,12 @@ def slow_python() -> str:
     )
 
 
-def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
+def say_outcome(state: State, judgement: Judgement, page: Path, *, has_matrix: bool = False) -> None:
     """Print a campaign's table and caveats, and then its result with the criterion that decided it."""
     conclusion = judgement.conclusion
-    if table := fault_table(state.runs, conclusion):
+    own = fault_table(state.runs, conclusion)
+    tables = [own] if own else matrix_tables(state.runs, conclusion) if has_matrix else []
+    for table in tables:
         (show_table if is_verbose() else show_results)(console(), table, page.parent)
     say_known(state, page.parent)
     say_unexplained(state, page.parent)

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import ast
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from inspect import Parameter, Signature, getsource, signature
-from itertools import pairwise
+from inspect import Parameter, Signature, signature
 from pathlib import Path
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 import typer
 
 from harness.errors import UsageError, nearest
-from harness.planning import spec
+from harness.planning.field_docs import field_docs
 from harness.planning.flags import FLAGS, parse_pairs
 from harness.planning.spec import ENVIRONMENTS, EnvName, RunSpec
 
@@ -35,15 +33,7 @@ def with_flags(command: Callable[..., int], fields: Iterable[str], **own_help: s
 
 
 def _help_texts() -> dict[str, str]:
-    """Return the first line of each field's docstring, which Python keeps only in the source."""
-    module = ast.parse(getsource(spec))
-    (body,) = (one.body for one in module.body if isinstance(one, ast.ClassDef) and one.name == "RunSpec")
-    texts = {}
-    for pair in pairwise(body):
-        match pair:
-            case ast.AnnAssign(ast.Name(field)), ast.Expr(ast.Constant(str(docstring))):
-                texts[field] = docstring.partition("\n")[0]
-    return texts
+    return {field: doc.partition("\n")[0] for field, doc in field_docs(RunSpec).items()}
 
 
 def _parameter(field: str, text: str) -> Parameter:

@@ -11,6 +11,7 @@ import msgspec
 import typer
 
 from harness.campaigns.single_run import plan_of
+from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.common import (
     DEFAULT_STORE,
     ImageOption,
@@ -58,6 +59,7 @@ def one_run(
         str | None, typer.Option(help="Name of the run's directory in the store.", metavar="NAME")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
+    open_report: OpenOption = False,
     _verbose: VerboseOption = False,
     field: Annotated[
         list[str] | None,
@@ -89,7 +91,7 @@ def one_run(
         if is_idle:
             raise UsageError(f"test: {flag} requires {partner}")
     spec.name = slug(name or str(fields.get("name") or _default_name(spec, fields)))
-    return make_run(spec, store)
+    return make_run(spec, store, open_report=open_report)
 
 
 def _fault_names(texts: list[str]) -> list[str] | None:
@@ -104,7 +106,7 @@ def _default_name(spec: RunSpec, fields: Fields) -> str:
     return "-".join(part for part in (system, spec.bug, workload) if part)
 
 
-def make_run(spec: RunSpec, store: Path) -> int:
+def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
     warn_of_unused([spec], planned.sut)
@@ -130,6 +132,8 @@ def make_run(spec: RunSpec, store: Path) -> int:
         detail(line)
     say_run(folder, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
     say_report(folder / "report.html", command_for("shrink", folder) if outcome.verdict == "invalid" else "")
+    if open_report:
+        open_in_browser(folder / "report.html")
     return VERDICT_CODES[outcome.verdict]
 
 

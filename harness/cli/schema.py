@@ -1,0 +1,38 @@
+"""``splitbrain schema``: prints the JSON Schema of campaign or schedule files."""
+
+from __future__ import annotations
+
+import json
+import sys
+from typing import Annotated
+
+import typer
+
+from harness.errors import UsageError, nearest
+
+KINDS = ("campaign", "schedule")
+
+
+def register(app: typer.Typer) -> None:
+    app.command("schema", epilog=EPILOG)(schema)
+
+
+EPILOG = (
+    "Save it beside your file with `splitbrain schema > campaign.schema.json`, and begin that file with the line "
+    "`# yaml-language-server: $schema=campaign.schema.json`."
+)
+
+
+def schema(
+    kind: Annotated[
+        str, typer.Argument(help="`campaign` (default) or `schedule`.", metavar="[KIND]")
+    ] = "campaign",
+) -> int:
+    """Print the schema of one kind of file."""
+    from harness.campaigns.schema import campaign_schema, schedule_schema  # noqa: PLC0415 (slow to import)
+
+    if kind not in KINDS:
+        raise UsageError(f"schema: unknown kind of file {kind!r}{nearest(kind, KINDS)}")
+    document = campaign_schema() if kind == "campaign" else schedule_schema()
+    sys.stdout.write(f"{json.dumps(document, indent=1)}\n")
+    return 0
