@@ -59,18 +59,28 @@ def read(program: Path, names: Mapping[str, str], numbers: Mapping[Statement, in
         table = Table(program)
         table.loader = next((one.get_interp_name() for one in elf.iter_segments("PT_INTERP")), "")  # type: ignore[attr-defined]
         table.is_library = elf["e_type"] == "ET_DYN" and not table.loader
-        lines: dict[int, set[int]] = {}
+        offsets: dict[int, set[int]] = {}
+        beginnings: dict[int, set[int]] = {}
         for line_program, sources in _line_programs(elf, names, until):
             table.sources.update(sources.values())
             for offset, row in _rows(line_program, code):
                 if row.file in sources:
                     table.lines.add(line := (sources[row.file], row.line))
-                    if row.is_stmt and line in numbers:
-                        lines.setdefault(offset, set()).add(numbers[line])
-        for offset, found in sorted(lines.items()):
+                    if line in numbers:
+                        (beginnings if row.is_stmt else offsets).setdefault(numbers[line], set()).add(offset)
+        # Other instructions may have been moved before their condition. But g++ marks no statements in templates.
+        for offset, found in sorted(_by_offset(offsets | beginnings).items()):
             if (original := os.pread(file.fileno(), 1, offset)) != TRAP:
                 table.breakpoints.append(Breakpoint(str(program), offset, original, frozenset(found)))
     return table
+
+
+def _by_offset(offsets: Mapping[int, set[int]]) -> dict[int, set[int]]:
+    lines: dict[int, set[int]] = {}
+    for number, some in offsets.items():
+        for offset in some:
+            lines.setdefault(offset, set()).add(number)
+    return lines
 
 
 def loader_breakpoints(loader: str) -> Iterator[Breakpoint]:
