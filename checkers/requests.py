@@ -138,6 +138,8 @@ def _sentence(identity: str, operation: Operation) -> str:
 
 
 def _text(value: Any) -> str:
+    if isinstance(value, msgspec.Raw):
+        return bytes(value).decode()
     return json.dumps(value, ensure_ascii=False, sort_keys=True)
 
 

@@ -15,6 +15,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 
 from nodes import panics, usage
+from nodes.alterations import traced
 from nodes.clock import Clock, real_ns
 from nodes.kernel import (
     BatchingCore,
@@ -273,6 +274,7 @@ class Host:
         if self._liar is None:
             choices = Draws(self._draws.between(0, MASK))
             self._core, self._liar = shelled(self._core, name, ways, choices)
+            self._liar.report = traced
             self._batching = self._core if isinstance(self._core, BatchingCore) else None
         self._perform_all(self._liar.tell(plan))
 

@@ -32,6 +32,7 @@ from zlib import crc32
 import msgspec
 from msgspec.structs import replace
 
+from nodes.alterations import alteration
 from nodes.kernel import (
     Choices,
     Core,
@@ -58,6 +59,8 @@ REMEMBERED = 64
 """a liar that repeats old messages chooses among this many of its latest ones"""
 REMEMBERED_OF_TYPE = 8
 """one that tampers with messages keeps this many of each type"""
+REPORTED_MAX = 10_000
+"""how many altered messages a liar reports during one fault"""
 LATE = "late "
 """a delayed message has a timer whose name is this prefix and a number"""
 
@@ -97,6 +100,9 @@ class Liar:
         """type of a request -> the body of the member's last answer to such a request"""
         self.memory: dict[Any, Any] = {}
         """a store for the present way to lie: each way keeps in it what it needs"""
+        self.report: Callable[[dict[str, Any]], list[Effect]] | None = None
+        """is told of each altered message (nodes/alterations.py), and returns the effects that record it"""
+        self._reported = 0
         self._ways = {**WAYS, **ways}
         self._way = HONEST
         self._late: dict[str, Word] = {}
@@ -110,6 +116,7 @@ class Liar:
         self._way = self._ways[plan.way] if plan.way else HONEST
         self.twin = self.earlier = None
         self.memory.clear()
+        self._reported = 0
         return [Trace("lying", {"way": plan.way}) if plan.way else Trace("honest", {})]
 
     def handle(self, event: Event, now: Now) -> list[Effect]:
@@ -130,6 +137,9 @@ class Liar:
             if self.is_word(effect):
                 instead = self._way.say(self, effect)
                 self.lies += instead != [effect]
+                if self.report and self._reported < REPORTED_MAX and (data := alteration(effect, instead)):
+                    self._reported += 1
+                    bent += self.report(data)
                 bent += instead
             else:
                 bent.append(effect)

@@ -31,6 +31,7 @@ from harness.campaigns.shared_machine import SharedMachine
 from harness.campaigns.side_by_side import is_doubtful, overdue_s, separate_failures
 from harness.campaigns.workload_totals import Scope
 from harness.diagnosis import declared
+from harness.diagnosis.brief import opening_of
 from harness.diagnosis.identity import identities
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import is_late, signs, timing_signs
@@ -125,6 +126,8 @@ def make(job: Job, folder: Path) -> Entry:
         entry.use = _whole_use(outcome, reaped_cpu_s() - before_s)
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
+    if entry.verdict == "invalid" and not spec.simulated and (opening := opening_of(folder)):
+        entry.why = f"{opening} {entry.why}"
     if entry.verdict != "valid" and (warning := starvation(outcome.summary, outcome.results)):
         entry.why = f"{entry.why} ({warning})"
     if entry.verdict == "valid":

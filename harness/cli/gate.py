@@ -144,6 +144,7 @@ def gate(
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
+    from harness.gating import diff  # noqa: PLC0415
     from harness.gating.decision import Decision  # noqa: PLC0415
     from harness.gating.floor import PROTOCOL_RUNS, Floor  # noqa: PLC0415
     from harness.gating.gate import Gate  # noqa: PLC0415
@@ -229,6 +230,9 @@ def gate(
         files = ResultFiles("gate", junit, summary)
         with recorded(scope, outputs, directory), _reporting_if_interrupted(directory, files):
             decision.sections = asking.run(scope.protocols, scope.subjects)
+    if commit:
+        findings = (finding for section in decision.sections for finding in section.answer.findings)
+        decision.diff = diff.of_change(scope.change, outputs, findings)
     _report(decision, directory, copies)
     if open_report:
         open_in_browser(directory / "report.html")

@@ -60,9 +60,19 @@ def brief(directory: Path, room: Room) -> Brief:
         return Brief(prose.sentence(sentence(case, found.faults), case.nodes), [], caveats)
     if exceeds_tolerance(case, found.faults):
         caveats.append(summary.byzantine)
+    if case.is_shrunk and summary.unlisted:
+        caveats.append(summary.unlisted)
     if summary.assumption:
         caveats.append(summary.assumption)
     return Brief(without_cases(summary.title), _proof(summary, room, caveats), caveats)
+
+
+def opening_of(directory: Path) -> str:
+    """Return the title of a failed run if it is about a real node's exit; else ""."""
+    case = of_run(run_reader.read(directory))
+    found = findings(case, [])
+    summary = headline(case, found) if found.exit and found.incidents[0].is_of_service else None
+    return summary.title if summary else ""
 
 
 def _shortened(caveats: Sequence[str]) -> list[str]:
@@ -79,9 +89,10 @@ def _proof(summary: Headline, room: Room, caveats: Sequence[str]) -> list[str]:
     """Return the events, and as many explanations as fit: each whole, or else its first sentence."""
     lines = [f"  {line}" for line in summary.event_lines()]
     rows = {
+        "Effect": summary.effect,
         "Details": summary.details,
         "Cause": summary.cause,
-        "Log": summary.logged,
+        "Log": summary.logged or summary.error,
         "First violated invariant": _first_sentence(summary.invariant.text) if summary.invariant else "",
     }
     for whole in (*(f"{label}: {text}" for label, text in rows.items() if text), *summary.facts):

@@ -11,8 +11,9 @@ import msgspec
 import checkers.faults
 from checkers.columns import NIL, History
 from checkers.result import Result, merge
-from harness.diagnosis import prose, untimed
+from harness.diagnosis import prose, stand_ins, untimed
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
+from harness.diagnosis.stand_ins import StandIns
 from harness.diagnosis.step_list import count_faults
 from harness.storage import run_reader
 from harness.storage.experiments import Experiments, read_experiments
@@ -68,6 +69,18 @@ class Case(msgspec.Struct, kw_only=True):
     """True for a run made by the harness, False for an imported history."""
     is_timed: bool = True
     """whether the history has real times; otherwise each op counts as one second"""
+    is_real: bool = False
+    """True for a run whose nodes were real programs."""
+    stand_ins: StandIns | None = None
+    """what the keys and values of the history stand for, if the nodes got others"""
+
+    def as_nodes_saw(self) -> Case:
+        """Return the case with the keys and values that the nodes got, in its operations and its anomalies."""
+        if self.stand_ins is None:
+            return self
+        operations = Operations(self.history, self.stand_ins.op)
+        results = [*map(self.stand_ins.result, self.results)]
+        return msgspec.structs.replace(self, operations=operations, results=results, stand_ins=None)
 
     @property
     def history(self) -> History:
@@ -149,6 +162,8 @@ def of_run(run: Run) -> Case:
         is_led=system.forwards,
         sends_malformed=bool(mapping(run.spec.get("options")).get("malformed")),
         delivered=delivered if isinstance(delivered := world.get("delivered"), int) else 0,
+        is_real=run.spec.get("env", "sim") != "sim",
+        stand_ins=stand_ins.of_spec(run.spec),
     )
 
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.diagnosis import prose
+from harness.diagnosis import prose, references
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import STEPPED, Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
-from harness.diagnosis.nearby_faults import period, preceding
-from harness.storage.experiments import Experiments, Replay
+from harness.diagnosis.nearby_faults import period, preceding, strikes
+from harness.diagnosis.references import Reference, References
+from harness.storage.experiments import EXPERIMENTS_FILE, Experiments, Replay
+from harness.storage.shrunk import SHRUNK_FILE
 from nemeses.family import HONESTY
 from nemeses.phrases import were
 from nemeses.types import upgrade
@@ -44,6 +46,18 @@ def cause(case: Case, found: Findings) -> str:
     return _without_replays(case, found) if case.experiments is None else ""
 
 
+def support_of_cause(case: Case, found: Findings) -> References:
+    """Refer to the experiments, or else to the faults. Only the whole history shows that there were none."""
+    if case.experiments is not None and case.experiments.replays:
+        basis = [Reference(EXPERIMENTS_FILE)]
+    else:
+        basis = [*references.to_faults(found.faults)] or [Reference(references.HISTORY)]
+    shrinking = [Reference(SHRUNK_FILE)] if case.is_smallest else []
+    crash = references.to_events(found.incidents[0].events[:1] if case.sends_malformed else ())
+    counts = [Reference(references.RESULTS)] if flood(case) else []
+    return references.joined(basis, shrinking, crash, counts)
+
+
 def _without_replays(case: Case, found: Findings) -> str:
     if any(fault.type == STEPPED for fault in found.faults):
         return ""  # its steps also fire the timers and send the requests, so of course they matter
@@ -58,6 +72,11 @@ def _without_replays(case: Case, found: Findings) -> str:
 def unlisted_faults(case: Case, found: Findings, listed: int) -> str:
     """Count the faults before the anomaly that no replay ruled out, if they are more than the ``listed`` ones."""
     worst = found.incidents[0]
+    if case.is_shrunk:
+        total = len(strikes(found.faults))
+        return f"The events show the nearest {listed} of the {total:,} times that a fault acted." * (
+            total > listed
+        )
     before = preceding(found.faults, worst)
     kept = [one for one in before if case.experiments is None or one.type in case.experiments.remaining]
     return _inventory(before, worst, listed) if len(kept) > listed else ""

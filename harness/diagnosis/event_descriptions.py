@@ -71,6 +71,15 @@ def client_words(name: str) -> str:
     return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", plain_name(name))
 
 
+def alteration_words(data: dict[str, Any]) -> str:
+    """Describe a message that a Byzantine node altered (nodes/alterations.py)."""
+    sent = f"sent {client_words(str(data.get('to')))} a false {data.get('type')}"
+    if isinstance(true := data.get("instead_of"), dict):
+        return f"{sent}, instead of the {true.get('type')} for {client_words(str(true.get('to')))}"
+    false, true = (prose.cut(prose.compact(data.get(name)), prose.VALUE_MAX) for name in ("false", "true"))
+    return f"{sent}: `{data.get('field') or 'its content'}` was {false} instead of {true}"
+
+
 def _describe_statement(event: TraceEvent) -> str:
     """Describe a signed proposal or vote: the node's own, or one that it received.
 
@@ -126,6 +135,7 @@ def _reported(event: TraceEvent) -> str:
 
 _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "role": _role,
+    "altered": alteration_words,
     "unsynced": lambda d: (
         f"lost {d['lost_writes']:,} writes ({d['lost_bytes']:,} bytes) and {d['lost_names']} directory "
         f"entries after {d['syncs']:,} sync calls"

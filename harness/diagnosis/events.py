@@ -11,50 +11,59 @@ import msgspec
 
 from checkers.faults import LIFE
 from checkers.record import TraceEvent
-from harness.diagnosis import prose
+from harness.diagnosis import prose, references
 from harness.diagnosis.damage import READS, is_ok
 from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import STEPPED, Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
+from harness.diagnosis.references import References
 from harness.diagnosis.roles import Roles
 from nemeses.types.request import RETRY
 
 STEPS_MAX = 4
 """how many reads and writes of a transaction are shown"""
 TEXT_MAX = 300
+TAKES = ("dequeue", "pop")
+"""the requests that return null if there is nothing to take"""
 
 
 class Event(msgspec.Struct, frozen=True):
-    """Something that happened at ``time`` (in ns), as a sentence. ``link`` is its address in the timeline."""
+    """Something that happened at ``time`` (in ns), as a sentence. ``link`` is its address in the timeline.
+
+    ``references`` are the records from which it takes its nodes, values and times.
+    """
 
     time: int
     text: str
     link: str
+    references: References
     node: str = ""
     is_receipt: bool = False
     """whether ``time`` is when a client received a successful response of ``node``"""
 
 
-def at_moment(time: int, text: str, node: str = "", **selected: int) -> Event:
+def at_moment(time: int, text: str, support: References, node: str = "", **selected: int) -> Event:
     """Return an event that links to a moment on a node, or to the ``selected`` fault or trace event."""
     address: dict[str, object] = {**selected, "at": prose.seconds(time, 6)}
     if node:
         address["node"] = node
-    return Event(time, text, f"#{urlencode(address)}", node)
+    return Event(time, text, f"#{urlencode(address)}", support, node)
 
 
-def at_operation(operation: Operation, text: str) -> Event:
+def at_operation(operation: Operation, text: str, *others: Operation) -> Event:
     """Return an event at the response to an operation, or at its invocation if the outcome is unknown."""
     time = operation.invoke.time if operation.stop is None else operation.stop
-    return Event(time, text, f"#op={operation.invoke.index}", responding_node(operation), is_ok(operation))
+    link, support = f"#op={operation.invoke.index}", references.to_operations(operation, *others)
+    return Event(time, text, link, support, responding_node(operation), is_ok(operation))
 
 
 def at_invocation(operation: Operation, name: str) -> Event:
     """Return the event that the operation ``name`` was sent."""
     node = contacted_node(operation)
     text = f"{name} was sent to {node}" if node else f"{name} was sent"
-    return Event(operation.invoke.time, text, f"#op={operation.invoke.index}", node)
+    link = f"#op={operation.invoke.index}"
+    return Event(operation.invoke.time, text, link, references.to_operations(operation), node)
 
 
 def on_node(operation: Operation) -> str:
@@ -85,6 +94,8 @@ def operation_words(operation: Operation) -> str:
         return f"{request}{on_node(operation)} returned {offsets}"
     if invoke.f == "acquire" and type(result) is int and result != invoke.value:
         return f"{request}{on_node(operation)} succeeded with token {result}"
+    if invoke.f in TAKES and result is None:
+        return f"{request}{on_node(operation)} returned nothing"
     if invoke.f in READS or result not in (None, invoke.value):
         return f"{request}{on_node(operation)} returned {prose.plain(result)}"
     return f"{node or 'the system'} acknowledged {request}"
@@ -130,7 +141,12 @@ def _step_words(step: list[Any], *, is_committed: bool) -> str:
 def of_trace(event: TraceEvent) -> Event:
     words = prose.cut(prose.for_summary(trace_words(event)), TEXT_MAX)
     verb = "was " if event.kind == "killed" else ""
-    return at_moment(event.time, f"{event.node} {verb}{words}", event.node, event=event.index)
+    return at_event(event, f"{event.node} {verb}{words}")
+
+
+def at_event(event: TraceEvent, text: str, *others: TraceEvent) -> Event:
+    support = references.to_events([event, *others])
+    return at_moment(event.time, text, support, event.node, event=event.index)
 
 
 def of_fault(fault: Fault, found: Findings) -> Event:
@@ -156,7 +172,14 @@ def of_fault(fault: Fault, found: Findings) -> Event:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced writes")
     elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:
         parts.append(f"{prose.listing(fault.crashed)} went down during this fault")
-    return at_moment(start, "; ".join(parts), fault=fault.number)
+    return at_moment(start, "; ".join(parts), _of_fault(fault, found, leader), fault=fault.number)
+
+
+def _of_fault(fault: Fault, found: Findings, leader: str | None) -> References:
+    """Refer to a fault, to the events of its targets that date it, and to the last role that the leader reported."""
+    dating = [e for e in found.events if e.node in fault.targets and e.time in (fault.start, fault.stop)]
+    roles = [e for e in found.events if (e.node, e.kind) == (leader, "role") and e.time <= (fault.start or 0)]
+    return references.joined(references.to_faults([fault]), references.to_events([*dating, *roles[-1:]]))
 
 
 def targeted_leader(fault: Fault, roles: Roles) -> str | None:

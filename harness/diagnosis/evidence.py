@@ -8,12 +8,14 @@ from typing import NamedTuple
 import msgspec
 
 from checkers.declarations import Evidence
-from harness.diagnosis import prose
+from checkers.record import TraceEvent
+from harness.diagnosis import prose, references
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import READS, Loss, is_ok, is_read_of_set, value_read
 from harness.diagnosis.event_descriptions import invariant_words
 from harness.diagnosis.events import (
     Event,
+    at_event,
     at_invocation,
     at_moment,
     at_operation,
@@ -23,6 +25,7 @@ from harness.diagnosis.events import (
     request_words,
     transaction_words,
 )
+from harness.diagnosis.exits import Exit, exit_at
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.operations import Operation, contacted_node, end_time, error_of, history_indexes
@@ -49,7 +52,7 @@ def evidence(case: Case, found: Findings) -> Proof:
     """Return the evidence for the worst anomaly."""
     worst = found.incidents[0]
     if is_assertion(worst.anomaly):
-        return _of_assertion(worst)
+        return _of_assertion(case, worst)
     if worst.is_outage:
         return _of_outage(case, found)
     if worst.damage.loss is not None:
@@ -57,10 +60,21 @@ def evidence(case: Case, found: Findings) -> Proof:
     if transactions := _transactions(worst):
         return _of_transactions(worst, transactions, len(found.blamed))
     if worst.events:
-        return _of_trace(worst)
+        return _of_trace(case, found)
     if worst.operations:
         return _of_operations(case, worst)
-    return Proof([at_moment(worst.start, worst.meaning or worst.type)], [], worst.quote)
+    return Proof([_as_checked(case, worst, worst.start, worst.meaning or worst.type)], [], worst.quote)
+
+
+def _as_checked(case: Case, worst: Incident, time: int, text: str) -> Event:
+    """Return an event that only the checker's result records."""
+    support = references.joined(references.to_anomaly(case, worst), references.to_moment(case, time))
+    return at_moment(time, text, support)
+
+
+def of_exit(exited: Exit) -> Event:
+    status = f" (exit status {exited.status})" if exited.status and exited.error else ""
+    return at_event(exited.event, exited.clause.rstrip(".") + status, *filter(None, [exited.ended]))
 
 
 # --- wrong responses ----------------------------------------------------------------------------------------
@@ -82,7 +96,11 @@ def _of_operations(case: Case, worst: Incident) -> Proof:
         text = _listing(operation, worst.key) or text
         if case.is_timed and operation.stop is not None and _overlaps(operation, shown):
             text += f" (sent at {prose.seconds(operation.invoke.time)} s)"
-        events.append(at_operation(operation, text))
+        event = at_operation(operation, text)
+        if is_of_set or worst.key:  # the checker names the element or the task
+            support = references.joined(event.references, [references.to_result(worst)])
+            event = msgspec.structs.replace(event, references=support)
+        events.append(event)
     is_unordered = worst.declaration.evidence is Evidence.NO_ORDER
     return Proof(events, [], _order(case, worst) if is_unordered else worst.quote)
 
@@ -136,10 +154,11 @@ def _of_loss(worst: Incident, loss: Loss) -> Proof:
             origin = f"had been acknowledged{on_node(write)} at {prose.seconds(end_time(write))} s"
         confirmed = f"a read{on_node(loss.shown)} returned element {element}, whose {write.invoke.f} {origin}"
     missed = _membership(loss.missed, write.invoke.value)
-    essential = [at_operation(loss.shown, confirmed), at_operation(loss.missed, missed)]
+    essential = [at_operation(loss.shown, confirmed, write), at_operation(loss.missed, missed, write)]
     further = []
     if end_time(loss.cited) - end_time(loss.missed) > prose.SECOND:
-        further.append(at_operation(loss.cited, f"a later read{on_node(loss.cited)} also lacked {element}"))
+        later = f"a later read{on_node(loss.cited)} also lacked {element}"
+        further.append(at_operation(loss.cited, later, write))
     damage = worst.damage
     details = []
     is_one_of_many = len(damage.writes) > 1
@@ -216,8 +235,9 @@ def _reader_words(reader: Operation, worst: Incident) -> str:
 # --- violations in the trace --------------------------------------------------------------------------------
 
 
-def _of_trace(worst: Incident) -> Proof:
+def _of_trace(case: Case, found: Findings) -> Proof:
     """Show the first and the last of the cited trace events, and the requests that the checker traced them to."""
+    worst = found.incidents[0]
     cited = worst.events[:1] if worst.is_exception else worst.events
     essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
     requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
@@ -229,24 +249,31 @@ def _of_trace(worst: Incident) -> Proof:
     elif cited[0].kind == "invariant":
         step = cited[0]
         text = f"{invariant_words(str(step.data.get('name')))} failed after a step of {step.node}"
-        return Proof([at_moment(step.time, text, step.node, event=step.index)], requests, "")
+        return Proof([at_event(step, text)], requests, "")
     lasted = f"this violation still lasted: {worst.meaning or worst.type}"
-    end = [at_moment(worst.stop, lasted)] if worst.is_lasting else []
-    return Proof([of_trace(event) for event in essential], [*end, *requests], details)
+    end = [_as_checked(case, worst, worst.stop, lasted)] if worst.is_lasting else []
+    if found.exit is not None and worst.facts.exit and not worst.facts.traceback:
+        details = ""  # the checker only quotes the exit again
+    return Proof([_of_event(case, found, event) for event in essential], [*end, *requests], details)
+
+
+def _of_event(case: Case, found: Findings, event: TraceEvent) -> Event:
+    is_exit = case.is_real and event.kind == "panic"
+    return of_exit(exit_at(case, event, found.events)) if is_exit else of_trace(event)
 
 
 # --- failed assertions --------------------------------------------------------------------------------------
 
 
-def _of_assertion(worst: Incident) -> Proof:
+def _of_assertion(case: Case, worst: Incident) -> Proof:
     """Show the calls that the assertion is about, or else since when calls have failed; and then the failure."""
     events = [at_operation(call, _call_words(call)) for call in worst.operations[:2]]
     if worst.silence is not None:
-        events += _beginning(worst.silence)
+        events += _beginning(case, worst.silence)
     failure = prose.cut(prose.for_summary(prose.quote(worst.anomaly)), 200) or worst.type
     if worst.facts.since_ns is not None:  # the checker's words are about its deadline
         failure = "from this time on, the check failed"
-    events.append(at_moment(worst.seen, failure))
+    events.append(_as_checked(case, worst, worst.seen, failure))
     details = worst.facts.assertion or ""
     if worst.facts.undated and len(events) == 1:
         details = f"{details.rstrip('.')}. The record does not show when the damage began.".lstrip(". ")
@@ -268,8 +295,8 @@ def _call_words(call: Operation) -> str:
 def _of_outage(case: Case, found: Findings) -> Proof:
     """Show the last success, what became of the nodes, and requests that failed."""
     worst = found.incidents[0]
-    beginning = [] if worst.silence is None else _beginning(worst.silence)
-    stopped = list(_stopped_nodes(found))
+    beginning = [] if worst.silence is None else _beginning(case, worst.silence)
+    stopped = list(_stopped_nodes(case, found))
     failed = [one for one in worst.operations if not is_ok(one)]
     last = [_failure(one, "later ") for one in failed[-1:] if _link(one) not in _links(beginning)]
     essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last)]
@@ -277,7 +304,7 @@ def _of_outage(case: Case, found: Findings) -> Proof:
     if case.is_uncalibrated and found.blamed and not stopped and not worst.facts.absent:
         details = "If the system normally takes this long to recover, set --recovery-s."
     further = [*_last_leader(found), *last, *stopped[1:]]
-    return Proof(essential or [at_moment(worst.damaged, worst.meaning)], further, details)
+    return Proof(essential or [_as_checked(case, worst, worst.damaged, worst.meaning)], further, details)
 
 
 def _links(events: Sequence[Event]) -> set[str]:
@@ -288,15 +315,18 @@ def _link(operation: Operation) -> str:
     return f"#op={operation.invoke.index}"
 
 
-def _beginning(silence: Silence) -> list[Event]:
+def _beginning(case: Case, silence: Silence) -> list[Event]:
     """Return the last success before an outage, if there is one, and the first failure with its final error."""
     symptom = _failure(silence.symptom, "")
     again = "" if silence.again is None else f"{prose.seconds(silence.again)} s"
+    served = [references.to_moment(case, time) for time in (silence.last, silence.again) if time is not None]
     if silence.last is None:
         never = f"no {silence.request} succeeded {f'before {again}' if again else 'in the whole run'}"
-        return [msgspec.structs.replace(symptom, text=f"{symptom.text}; {never}")]
+        support = references.joined(symptom.references, *served)
+        return [msgspec.structs.replace(symptom, text=f"{symptom.text}; {never}", references=support)]
     until = f" before {again}" if again else ""
-    return [at_moment(silence.last, f"the last successful {silence.request}{until} completed"), symptom]
+    last = f"the last successful {silence.request}{until} completed"
+    return [at_moment(silence.last, last, references.joined(*served)), symptom]
 
 
 def _failure(operation: Operation, which: str) -> Event:
@@ -312,24 +342,29 @@ def _failure(operation: Operation, which: str) -> Event:
         invoke.time,
         f"client {invoke.process}'s {which}{invoke.f} request was sent{to}, and {outcome}",
         _link(operation),
+        references.to_operations(operation),
         node,
     )
 
 
-def _stopped_nodes(found: Findings) -> Iterator[Event]:
+def _stopped_nodes(case: Case, found: Findings) -> Iterator[Event]:
     """Yield the exits of the nodes that stayed down, and the last messages of those that fell silent."""
     seen = found.incidents[0].seen
     last = {event.node: event for event in found.events if event.kind in ("started", "panic")}
+    if found.exit is not None:
+        yield of_exit(found.exit)
+        last.pop(found.exit.event.node)
     for event in sorted(last.values(), key=lambda one: one.time):
-        if event.kind == "panic" and event.time <= seen:
-            why = prose.cut(str(event.data.get("why", "no reason given")), 200)
-            text = f"{event.node} stopped by itself and stayed down: {why}"
-            yield at_moment(event.time, text, event.node, event=event.index)
+        if event.kind != "panic" or event.time > seen:
+            continue
+        why = prose.cut(str(event.data.get("why", "no reason given")), 200)
+        text = f"{event.node} stopped by itself and stayed down: {why}"
+        yield _of_event(case, found, event) if case.is_real else at_event(event, text)
     for node, (since, received) in sorted(found.roles.silent.items(), key=lambda pair: pair[1]):
         if received >= UNANSWERED_MIN and since <= seen:
-            yield at_moment(
-                since, f"{node} sent its last message, although it received {received:,} more", node
-            )
+            support = references.to_events(e for e in found.events if (e.kind, e.node) == ("silent", node))
+            text = f"{node} sent its last message, although it received {received:,} more"
+            yield at_moment(since, text, support, node)
 
 
 def _last_leader(found: Findings) -> Iterator[Event]:
@@ -340,6 +375,6 @@ def _last_leader(found: Findings) -> Iterator[Event]:
     ]
     if led and max(led)[0] < min(found.incidents[0].stop, found.roles.end):
         time, node = max(led)
-        yield at_moment(
-            time, f"{node} was the last node to report being {found.labels[0]}, until this time", node
-        )
+        support = references.to_events(e for e in found.events if (e.time, e.node) == (time, node))
+        text = f"{node} was the last node to report being {found.labels[0]}, until this time"
+        yield at_moment(time, text, support, node)

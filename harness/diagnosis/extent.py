@@ -66,8 +66,9 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
 
 
 def _with_key(incident: Incident, lead: str) -> str:
-    # A checker's own words name the key, unless the anomaly is about log entries.
-    names_key = incident.quote and not incident.meaning and incident.facts.entries is None
+    if incident.facts.entries is not None and incident.facts.key is None:
+        return lead  # the requests in the entries have a key, but their place in the log has none
+    names_key = incident.quote and not incident.meaning  # a checker's own words name it
     return f"on key {incident.key}, {lead}" if incident.key and not names_key else lead
 
 
@@ -86,7 +87,7 @@ def _with_count(incident: Incident, lead: str, count: int) -> str:
 def without_cases(title: str) -> str:
     """Remove the number of cases, which misleads without their list: one request may count once on each replica."""
     cases = r"(?:at least )?[\d,]+ cases"
-    return re.sub(rf" \({cases}\)(?=\.$)|; {cases}(?=\)\.$)", "", title)
+    return re.sub(rf" \({cases}\)(?=\.(?: |$))|; {cases}(?=\)\.(?: |$))", "", title)
 
 
 def _describe_loss(case: Case, incident: Incident) -> str:

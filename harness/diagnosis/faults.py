@@ -66,6 +66,8 @@ class Fault(msgspec.Struct):
     seen: str
     after: str = ""
     indexes: list[int] = []
+    dated_by: list[int] = []
+    """The positions in the history of the responses that show when the fault had ended."""
     takes: tuple[str, ...] = ()
     """The capabilities that the targets lose during the fault, such as ``MESSAGES`` for a partition."""
     rank: int = 0

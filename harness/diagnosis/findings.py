@@ -15,6 +15,7 @@ from harness.diagnosis import nearby_faults
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
+from harness.diagnosis.exits import Exit, exit_behind
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, locate, witnesses
 from harness.diagnosis.outages import silence, unrecovered
@@ -25,8 +26,8 @@ from harness.storage import run_reader
 FINAL = (Evidence.LOST_WRITE, Evidence.UNREPLICATED_WRITE, Evidence.DIVERGENCE)
 """the evidence that cites final reads"""
 LIFE_EVENTS = ("started", "panic")
-LISTED_MAX = 3
-"""how many faults a summary lists"""
+LISTED_MAX, SHRUNK_MAX = 3, 12
+"""how many faults a summary lists. A minimized run has more only if its shrinking was cut short, or a trap repeats"""
 
 
 class Findings(msgspec.Struct):
@@ -40,6 +41,8 @@ class Findings(msgspec.Struct):
     """starts, crashes and changes of roles, and the events that anomalies cite"""
     blamed: list[Fault] = []
     """The faults for the summary to list, nearest to the worst anomaly first. They need not be its cause."""
+    exit: Exit | None = None
+    """the exit of a real node, if service was lost"""
 
 
 def findings(case: Case, notes: list[str]) -> Findings:
@@ -62,7 +65,10 @@ def findings(case: Case, notes: list[str]) -> Findings:
         _date(case, incidents, faults)
         implicated = _implicated(case, faults)
         listed = nearby_faults.listed(faults, incidents[0], implicated, is_minimized=case.is_shrunk)
-        found.blamed = listed[:LISTED_MAX]
+        found.exit = exit_behind(case, incidents, events, faults)
+        if found.exit is not None and incidents[0].is_of_service:
+            listed = [*found.exit.faults, *(one for one in listed if one not in found.exit.faults)]
+        found.blamed = listed[: SHRUNK_MAX if case.is_shrunk else LISTED_MAX]
     return found
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.diagnosis import prose
+from harness.diagnosis import prose, references
 from harness.diagnosis.case import Case
 from harness.diagnosis.event_descriptions import invariant_reason
 from harness.diagnosis.events import Event, at_moment
@@ -32,6 +32,8 @@ def violation_event(case: Case, incident: Incident) -> Event:
     else:
         what, why = f"`{incident.type}`", incident.quote or incident.meaning
     sentences = [f"{what} {when}: {why}" if why else f"{what} {when}"]
-    sentences += [f"in that step, {event.text}" for event in input_of_step(case, step)]
+    inputs = list(input_of_step(case, step))
+    sentences += [f"in that step, {event.text}" for event in inputs]
+    support = references.joined(references.to_anomaly(case, incident), *(one.references for one in inputs))
     text = " ".join(prose.sentence(one, case.nodes) for one in sentences if one)
-    return at_moment(step.time, prose.for_summary(text), step.node, event=step.index)
+    return at_moment(step.time, prose.for_summary(text), support, step.node, event=step.index)

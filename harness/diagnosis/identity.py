@@ -52,8 +52,7 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         """Its anomaly, and for a crash a checksum of the reason, as one word that is the same in every run."""
         if not self.crash:
             return self.sign
-        checksum = zlib.crc32(b" ".join(_words(self.crash)))
-        return f"{self.sign}:{checksum:08x}"
+        return f"{self.sign}:{checksum(self.crash)}"
 
     @property
     def has_cause(self) -> bool:
@@ -136,6 +135,11 @@ def _identity(found: _Found) -> Identity:
 
 def _first(texts: Iterable[str]) -> str:
     return " ".join(next(filter(None, texts), "").split())[:TEXT_MAX]
+
+
+def checksum(error: str) -> str:
+    """Return one word for an error, which is the same in every run."""
+    return f"{zlib.crc32(b' '.join(_words(error))):08x}"
 
 
 def _words(text: str) -> list[bytes]:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from checkers.declarations import AnomalyType, Evidence
+from checkers.declarations import AnomalyType, Evidence, Severity
 from checkers.facts import Facts
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -83,6 +83,11 @@ class Incident(msgspec.Struct):
     @property
     def is_exception(self) -> bool:
         return self.declaration.evidence is Evidence.EXCEPTION
+
+    @property
+    def is_of_service(self) -> bool:
+        """Return whether it is a crash or a loss of service, unlike a wrong result."""
+        return self.declaration.severity in (Severity.CRASH, Severity.LIVENESS)
 
     @property
     def title(self) -> str:
@@ -296,7 +301,8 @@ def _wrong_operation(
 
 def _keys(facts: Facts) -> frozenset[str]:
     """Return the data keys involved in the anomaly, including those in its dependency cycle, if any."""
-    found = {str(part.key) for part in facts.cycle if part.key is not None}
+    keys = [part.key for part in facts.cycle if part.key is not None]
+    found = {prose.compact(key) if isinstance(key, msgspec.Raw) else str(key) for key in keys}
     if facts.key is not None:
         found.add(prose.compact(facts.key))
     return frozenset(found)
@@ -306,6 +312,8 @@ def _meaning(description: str, facts: Facts) -> str:
     """Put the anomaly's term, element or member into the description of its type, which may be empty."""
     if facts.term is not None:
         description = description.replace("in the same term", f"in term {facts.term}")
+    if facts.node:
+        description = description.replace("to one node", f"to {facts.node}")
     members = (facts.member, "a member", ""), (facts.member, "a node", "")
     for value, subject, called in ((facts.element, "an element", "element "), *members):
         if value is not None and description.startswith(f"{subject} ") and " was added" not in description:
@@ -320,5 +328,8 @@ def _key(facts: Facts, evidence: Evidence | None, ordered: Sequence[Operation]) 
         return prose.shorten(named if isinstance(named, str) else prose.compact(named), 80)
     if evidence is Evidence.OUTAGE:
         return ""  # an outage cites only a few of its requests, which may share a key by chance
-    keys = {prose.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
-    return prose.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""
+    keys = {prose.compact(o.invoke.key): o.invoke.key for o in ordered if o.invoke.key is not None}
+    if len(keys) != 1:
+        return ""
+    [(text, key)] = keys.items()
+    return prose.shorten(text.strip('"') if isinstance(key, str) else text, 80)

@@ -62,7 +62,7 @@ def listed(
     """Return the faults to list: the nearest of each type, and then the others within the period of the evidence.
 
     ``implicated`` are the types that experiments could not rule out. Each of them is listed however far away it is,
-    and no other type is. It is None if there were no experiments. In a minimized run, every such fault is listed.
+    and no other type is. It is None if there were no experiments. In a minimized run, every fault is listed.
     """
     before = [one for one in preceding(faults, worst) if implicated is None or one.type in implicated]
     since, until = period(worst)
@@ -75,7 +75,14 @@ def listed(
             firsts.setdefault(fault.type, fault)
     others = [fault for fault in before if fault is not firsts.get(fault.type)]
     others.sort(key=lambda fault: fault.family == "request")  # a second retry says less than a crash does
-    return [*firsts.values(), *(fault for fault in others if is_minimized or fault.bears_on(since, until))]
+    chosen = [*firsts.values(), *(fault for fault in others if is_minimized or fault.bears_on(since, until))]
+    return [*chosen, *(one for one in strikes(faults) if one not in chosen)] if is_minimized else chosen
+
+
+def strikes(faults: Sequence[Fault]) -> list[Fault]:
+    """Return every fault that began, felt or not: each strike of a trap, and each fault of a script."""
+    begun = [fault for fault in faults if fault.start is not None and not fault.is_follow_up]
+    return [one for fault in begun for one in fault.strikes or ([] if fault.is_script else [fault])]
 
 
 def _moments(worst: Incident) -> list[Act]:

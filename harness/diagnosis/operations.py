@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
 import msgspec
@@ -44,8 +44,10 @@ class Chosen(NamedTuple):
 class Operations:
     """Operations in invocation order, with the history positions ``begin`` and ``end`` (-1 if never completed)."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, shown: Callable[[Op], Op] = lambda op: op) -> None:
+        """``shown`` converts each op that is looked up."""
         self.history = history
+        self._shown = shown
         clients = np.flatnonzero(history.process != NEMESIS)
         order = clients[np.argsort(history.process[clients], kind="stable")]
         process, invokes = history.process[order], history.type[order] == INVOKE
@@ -87,13 +89,16 @@ class Operations:
         """Yield the operations that complete in the mask ``lines``, by that time; backwards if ``step`` is -1."""
         chosen = np.flatnonzero(lines[self.end] & (self.end >= 0))
         for n in chosen[np.argsort(self.history.time[self.end[chosen]], kind="stable")][::step]:
-            yield Operation(self.history[self.begin.item(n)], self.history[self.end.item(n)])
+            yield self._operation(self.begin.item(n), self.end.item(n))
+
+    def _operation(self, begin: int, end: int) -> Operation:
+        return Operation(
+            self._shown(self.history[begin]), self._shown(self.history[end]) if end >= 0 else None
+        )
 
     def _decoded(self, chosen: np.ndarray[tuple[int], np.dtype[np.bool_]]) -> list[Operation]:
         pairs = zip(self.begin[chosen].tolist(), self.end[chosen].tolist(), strict=True)
-        return [
-            Operation(self.history[begin], self.history[end] if end >= 0 else None) for begin, end in pairs
-        ]
+        return [self._operation(begin, end) for begin, end in pairs]
 
     def chosen(self, share: int, witnesses: Collection[int]) -> Chosen:
         """Sample about one in ``share`` operations, plus all whose history index is in ``witnesses``.

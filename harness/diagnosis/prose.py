@@ -15,9 +15,10 @@ from checkers.history import Op
 from checkers.result import Anomaly
 
 SECOND = 1_000_000_000
-QUOTE_MAX = 400
+QUOTE_MAX, DEED_MAX = 400, 160
 ITEMS_MAX, VALUE_MAX = 6, 80
 """how many items of a list or mapping ``plain`` shows, and how many characters"""
+CODE = re.compile(r"(?<![\w`])`([^`\s](?:[^`\n]{0,200}[^`\s])?)`(?!`)")
 MICROSECONDS = re.compile(r"(?<=\d\.\d{3})\d{3}(?= s\b)")
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
@@ -63,7 +64,7 @@ def deed(op: Op) -> str:
     """Describe an invocation briefly as a noun phrase, such as ``the write of 3 to key 1``."""
     if op.f == "cas":
         is_pair = isinstance(op.value, list) and len(op.value) == 2
-        return cut(checkers.requests.deed(op), 100) if is_pair else "the cas"
+        return cut(checkers.requests.deed(op), DEED_MAX) if is_pair else "the cas"
     if op.f == "commit" and (committed := offsets(op.value)):
         return f"the commit of {committed}"
     if op.f == "tasks":
@@ -72,7 +73,7 @@ def deed(op: Op) -> str:
         return "the read of committed offsets"
     if isinstance(op.value, list | dict):
         return f"the {op.f} {plain(op.value)}" + ("" if op.key is None else f" on key {plain(op.key)}")
-    return cut(checkers.requests.deed(op), 100)
+    return cut(checkers.requests.deed(op), DEED_MAX)
 
 
 def offsets(v: Any) -> str:
@@ -97,6 +98,11 @@ def plain(v: Any) -> str:
     if v is None:
         return "null"
     return cut(v if isinstance(v, str) and v else compact(v), VALUE_MAX)
+
+
+def code_spans(text: str) -> list[tuple[str, bool]]:
+    """Split a text at the names in backticks. Return each part, and whether it is such a name."""
+    return [(part, bool(place % 2)) for place, part in enumerate(CODE.split(text)) if part]
 
 
 def for_summary(text: str) -> str:

@@ -12,6 +12,7 @@ from itertools import dropwhile
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
+from harness.diagnosis.references import Reference, Sentence
 from harness.diagnosis.roles import ENDS
 from harness.storage import messages_file as kinds
 from harness.storage.messages_file import Activity, read_messages
@@ -20,7 +21,7 @@ ATTRIBUTES_MAX = 4
 STEPS = kinds.TIMER, kinds.STATE, kinds.WRITE
 
 
-def recorded_facts(case: Case, faults: Sequence[Fault], seen: int) -> list[str]:
+def recorded_facts(case: Case, faults: Sequence[Fault], seen: int) -> list[Sentence]:
     """Say what the nodes that ``faults`` crashed had not yet synced, and how their state differed afterwards."""
     crashes = [fault for fault in faults if fault.crashed]
     if not crashes or case.directory is None:
@@ -31,7 +32,12 @@ def recorded_facts(case: Case, faults: Sequence[Fault], seen: int) -> list[str]:
     return [fact for fact in (_sent_before_sync(crashes, seen, activities), *restarts) if fact]
 
 
-def _sent_before_sync(faults: Sequence[Fault], seen: int, activities: Sequence[Activity]) -> str:
+def _citing(text: str, cited: Sequence[Activity], activities: Sequence[Activity]) -> Sentence:
+    lines = (line for line, one in enumerate(activities, 1) if any(one is other for other in cited))
+    return Sentence(text, tuple(Reference(kinds.MESSAGES_FILE, line) for line in lines))
+
+
+def _sent_before_sync(faults: Sequence[Fault], seen: int, activities: Sequence[Activity]) -> Sentence | None:
     """Find a response that left before its write was synced, where one of ``faults`` then cut the node's power."""
     for crash, pending in _power_losses(activities):
         at = crash.time_ns
@@ -40,12 +46,13 @@ def _sent_before_sync(faults: Sequence[Fault], seen: int, activities: Sequence[A
         for write in reversed(pending):  # the earlier ones may have survived
             if sent := _early_response(write, crash, activities):
                 records = dict.fromkeys(name for record in write.body.get("records", ()) for name in record)
-                return (
+                text = (
                     f"{sent.src} sent {sent.type} to {sent.dst} at {prose.seconds(sent.sent_ns or 0)} s, before its "
                     f"write of {prose.listing(list(records))} was synced. It lost power at {prose.seconds(at)} s, "
                     "with that write still unsynced."
                 )
-    return ""
+                return _citing(text, [sent, write, crash], activities)
+    return None
 
 
 def _early_response(write: Activity, crash: Activity, activities: Sequence[Activity]) -> Activity | None:
@@ -85,13 +92,13 @@ def _power_losses(activities: Sequence[Activity]) -> Iterator[tuple[Activity, li
                 yield one, writes
 
 
-def _changed_by_restart(node: str, crash: Fault, activities: Sequence[Activity]) -> str:
-    """Say how the state of a crashed node differed after its restart; "" if that was not recorded."""
+def _changed_by_restart(node: str, crash: Fault, activities: Sequence[Activity]) -> Sentence | None:
+    """Say how the state of a crashed node differed after its restart; None if that was not recorded."""
     steps = (a for a in activities if a.time_ns >= (crash.start or 0) and a.src == node)
     later = dropwhile(lambda a: a.kind != kinds.TRACE or a.type not in ENDS, steps)
     state = next((a for a in later if a.kind in STEPS), None)
     if state is None or state.kind != kinds.STATE or state.time_ns != crash.stop:
-        return ""
+        return None
     first: dict[str, str] = {}
     pairs = [(path, *pair) for path, pair in state.body.items() if isinstance(pair, list) and len(pair) == 2]
     # What is gone comes first, and counters come last.
@@ -102,8 +109,6 @@ def _changed_by_restart(node: str, crash: Fault, activities: Sequence[Activity])
             first.setdefault(path.partition("[")[0], change)
     told = list(first.values())[: ATTRIBUTES_MAX if len(crash.crashed) < 3 else ATTRIBUTES_MAX // 2]
     changes = "; ".join([*told, "and more"] if 0 < len(told) < len(pairs) else told)
-    return (
-        changes
-        and f"The restart of {state.src} at {prose.seconds(state.time_ns)} s changed its state, perhaps "
-        f"by design: {changes}."
-    )
+    restart = f"The restart of {state.src} at {prose.seconds(state.time_ns)} s"
+    text = f"{restart} changed its state, perhaps by design: {changes}."
+    return _citing(text, [state], activities) if changes else None

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checkers.faults import EXECUTION, LIFE
+from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.runs.stats import answers
 from harness.diagnosis.case import Case
@@ -34,7 +35,8 @@ def end_at_recovery(fault: Fault, case: Case, events: Sequence[TraceEvent]) -> l
     }
     due = _due(fault, case)
     responses = _first_responses(fault, case, due, stop)
-    earlier = {node: time for node, time in responses.items() if time < back.get(node, stop)}
+    earlier = {node: op.time for node, op in responses.items() if op.time < back.get(node, stop)}
+    fault.dated_by = [responses[node].index for node in earlier]
     back |= earlier
     everyone = max((back.get(node, stop) for node in fault.targets), default=stop)
     fault.stop = min([everyone, *(time for time in back.values() if time >= due)])
@@ -52,18 +54,18 @@ def _due(fault: Fault, case: Case) -> int:
     return max(stop_ms * MS, (fault.start or 0) + (stop_ms - start_ms) * MS)
 
 
-def _first_responses(fault: Fault, case: Case, due: int, stop: int) -> dict[str, int]:
-    """Return when each target first served a request in [due, stop).
+def _first_responses(fault: Fault, case: Case, due: int, stop: int) -> dict[str, Op]:
+    """Return the response with which each target first served a request in [due, stop).
 
     An earlier success shows nothing, because a client library may have sent the request to another node.
     """
     if due >= stop:
         return {}
     times = case.history.time
-    first: dict[str, int] = {}
+    first: dict[str, Op] = {}
     for operation in case.operations.completed((times >= due) & (times < stop)):
         node, done = responding_node(operation), operation.complete
         is_new = operation.invoke.time > (fault.start or 0)
         if node in fault.targets and is_new and done is not None and answers(done):
-            first.setdefault(node, done.time)
+            first.setdefault(node, done)
     return first

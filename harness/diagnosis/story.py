@@ -11,7 +11,8 @@ import msgspec
 
 from checkers.faults import EXECUTION
 from checkers.record import TraceEvent
-from harness.diagnosis import prose
+from harness.diagnosis import prose, references
+from harness.diagnosis.altered_messages import altered_message
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import is_ok
 from harness.diagnosis.event_descriptions import client_words
@@ -25,12 +26,15 @@ from harness.diagnosis.events import (
     operation_words,
     request_words,
 )
-from harness.diagnosis.evidence import evidence
+from harness.diagnosis.evidence import evidence, of_exit
+from harness.diagnosis.exits import quoted
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
+from harness.diagnosis.interventions import interventions
 from harness.diagnosis.nearby_faults import NEAR_NS
+from harness.diagnosis.references import Reference
 from harness.storage import logs, run_reader
-from harness.storage.messages_file import DELIVERED, MESSAGE, REQUEST, TIMER, read_messages
+from harness.storage.messages_file import DELIVERED, MESSAGE, MESSAGES_FILE, REQUEST, TIMER, read_messages
 from harness.storage.redaction import Redactor
 from splitbrain_io.printable import printable
 
@@ -52,32 +56,33 @@ class Story(NamedTuple):
     events: list[Event]
     faults: int
     details: str
-    logged: str
+    logged: Event | None
     """a stack trace's exception that is not among the events"""
+    error: Event | None
+    """without any stack trace or exit: an error that a real node logged"""
 
 
 def story(case: Case, found: Findings) -> Story:
-    """Tell the worst anomaly in at most ``EVENTS_MAX`` events."""
+    """Tell the worst anomaly in ``EVENTS_MAX`` events, or in more if it needs them."""
     worst = found.incidents[0]
     essential, further, details = evidence(case, found)
     faults = [of_fault(fault, found) for fault in found.blamed]
-    # Every fault of a minimized run, and the nearest of each type, counts for more than context does.
-    leading = len(faults) if case.is_shrunk else max(2, len({fault.type for fault in found.blamed}))
+    # The nearest fault of each type counts for more than context does.
+    leading = max(2, len({fault.type for fault in found.blamed}))
     since = min(event.time for event in essential)
     exception, time = _logged_exception(case, worst, essential)
     until = max(event.time for event in essential)
     is_near = time is not None and since - NEAR_NS <= time <= until + LOG_LAG_NS
     logged = [exception] if exception is not None and is_near else []
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
-    ranked = [*essential, *faults[:1], *logged, *faults[1:leading], *elections, *further, *faults[leading:]]
-    chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[:EVENTS_MAX], found)
+    needed = list(dict.fromkeys([*essential, *_circumstances(case, found, faults)]))
+    ranked = [*needed, *logged, *faults[:leading], *elections, *further, *faults[leading:]]
+    chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[: max(EVENTS_MAX, len(needed))], found)
     if worst.events and len(chosen) < EVENTS_MAX:
         chosen += input_of_step(case, worst.events[0 if worst.is_exception else -1])
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
     chosen = [*reversed(context), *chosen]
-    unlisted = ""
-    if exception is not None and exception not in chosen:
-        unlisted = exception.text if time is None else f"At {prose.seconds(time)} s, {exception.text}"
+    unlisted = None if exception is None or exception in chosen else _dated(exception, time)
     # Within an instant, the faults come first, then the context, and then the evidence.
     ordered = sorted(chosen, key=lambda event: (event.time, event not in faults, event in essential))
     return Story(
@@ -85,7 +90,38 @@ def story(case: Case, found: Findings) -> Story:
         sum(event in faults for event in chosen),
         details,
         unlisted,
+        _logged_error(case, found) if case.is_real and exception is None and found.exit is None else None,
     )
+
+
+def _circumstances(case: Case, found: Findings, faults: Sequence[Event]) -> Iterator[Event]:
+    """Yield the events that no summary may lack, besides the evidence. A minimized run needs all its faults."""
+    yield from faults if case.is_shrunk else faults[:1]
+    if found.exit is not None:
+        yield of_exit(found.exit)
+        yield from (of_fault(fault, found) for fault in found.exit.faults)
+    yield from altered_message(case, found)
+    yield from interventions(case, found)
+
+
+def _dated(event: Event, time: int | None) -> Event:
+    text = event.text if time is None else f"At {prose.seconds(time)} s, {event.text}"
+    return msgspec.structs.replace(event, text=text)
+
+
+def _logged_error(case: Case, found: Findings) -> Event | None:
+    """Return the first kind of error that a target of the nearest fault logged between that fault and the anomaly."""
+    if case.directory is None or not found.blamed:
+        return None
+    worst, fault = found.incidents[0], found.blamed[0]
+    errors = [line for line in logs.lines(case.directory, worst.damaged) if line.is_error]
+    usual = {line.template for line in errors if line.time is not None and line.time < (fault.start or 0)}
+    for line in sorted(errors, key=lambda one: one.time or 0):
+        is_timely = line.time is None or line.time <= worst.seen + LOG_LAG_NS
+        if line.node in fault.targets and line.template not in usual and is_timely:
+            text = f"{line.node} logged an error: {quoted(line.text.decode(errors='replace'), case)}"
+            return _dated(at_moment(line.time or 0, text, (references.to_log(line),), line.node), line.time)
+    return None
 
 
 def _text(event: Event, found: Findings) -> str:
@@ -119,7 +155,8 @@ def _elections(case: Case, found: Findings, since: int, essential: Sequence[Even
     if any((event.time, event.node) == (time, node) for event in essential):
         return []
     in_term = f" in {case.roles.epoch} {term}" if term else ""
-    return [at_moment(time, f"{node} became {found.labels[0] or 'leader'}{in_term}", node)]
+    support = references.to_events(e for e in found.events if (e.time, e.node) == (time, node))
+    return [at_moment(time, f"{node} became {found.labels[0] or 'leader'}{in_term}", support, node)]
 
 
 def _logged_exception(
@@ -143,9 +180,11 @@ def _logged_exception(
     text = (
         f"{nearest.node} logged a stack trace: {printable(prose.cut(redactor.text(raised), EXCEPTION_MAX))}"
     )
-    if others := sorted({line.node for line in traces if line.template == nearest.template} - {nearest.node}):
+    alike = {line.node: line for line in (*traces, nearest) if line.template == nearest.template}
+    if others := sorted(alike.keys() - {nearest.node}):
         text += f" (and {prose.listing(others)} a similar one)"
-    return at_moment(max(nearest.time or 0, 0), text, nearest.node), nearest.time
+    support = references.joined(map(references.to_log, alike.values()))
+    return at_moment(max(nearest.time or 0, 0), text, support, nearest.node), nearest.time
 
 
 def _context(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:
@@ -190,13 +229,15 @@ def _variant(body: Mapping[str, Any]) -> str:
 def input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
     """Yield the message, request or timer that a node handled at the time of the violation, if that was recorded."""
     inputs = []
-    for one in read_messages(case.directory) if case.directory else ():
+    for line, one in enumerate(read_messages(case.directory) if case.directory else (), 1):
         if one.time_ns != step.time or (one.step and step.step and one.step != step.step):
             continue
         if one.kind in (MESSAGE, REQUEST) and one.dst == step.node and one.fate == DELIVERED:
             sender = client_words(one.src) if one.kind == REQUEST else one.src
-            inputs.append(f"{step.node} received the {one.kind} {one.type} from {sender}{_variant(one.body)}")
+            text = f"{step.node} received the {one.kind} {one.type} from {sender}{_variant(one.body)}"
+            inputs.append(at_moment(step.time, text, (Reference(MESSAGES_FILE, line),), step.node))
         elif one.kind == TIMER and one.src == step.node:
-            inputs.append(f"the timer {one.type} fired on {step.node}")
+            text = f"the timer {one.type} fired on {step.node}"
+            inputs.append(at_moment(step.time, text, (Reference(MESSAGES_FILE, line),), step.node))
     if len(inputs) == 1:
-        yield at_moment(step.time, inputs[0], step.node)
+        yield inputs[0]

@@ -30,7 +30,7 @@ from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 from harness.storage import run_reader
 
-SYMPTOM_MAX, SOURCE_LINES_MAX = 220, 20
+SOURCE_LINES_MAX = 20
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,15 @@ class Finding(msgspec.Struct, kw_only=True):
     level: Literal["failure", "warning", "note"] = "failure"
     """A warning is something that a reviewer can act on. A note is only for the report."""
     symptom: str = ""
-    """for a failed run: what a client saw, or which invariant was violated"""
+    """for a failed run: what happened to a node, what a client saw, or which invariant was violated"""
+    events: list[str] = []
+    """the events of that run's summary, each with its time"""
+    anomalies: list[str] = []
+    """what the checkers call it, as ``checker:type``"""
+    cause: str = ""
+    """the same word for the findings that one crash, error or run explains"""
+    is_undecided: bool = False
+    """whether it is a failure that may be new"""
     proof: str = ""
     """one sentence that says why the change is blamed"""
     key: str = ""
@@ -90,7 +98,7 @@ class Finding(msgspec.Struct, kw_only=True):
     percent: float | None = None
     """for a slowdown: by how much the metric grew"""
     related_keys: list[str] = []
-    """those of the other slowdowns that it reports, each of which needs its own line"""
+    """those of the other slowdowns or anomalies that it reports, each of which needs its own line"""
     details: list[str] = []
     places: list[Place] = []
     run: str = ""
@@ -134,6 +142,8 @@ class Answer(msgspec.Struct, kw_only=True):
     """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
     tolerated: list[str] = []
     """lines that say what the runs let pass, such as crashes and restarts"""
+    notable: list[str] = []
+    """lines on those of these things that the change has more often than the base, or that weaken the verdict"""
 
     def lacking(self, *effects: Effect) -> list[Limitation]:
         """Return the limitations with these effects, the most important first."""
@@ -180,6 +190,28 @@ def numbered_lines(places: Sequence[Place]) -> str:
         code = dedent("\n".join(linecache.getline(place.file, number).rstrip() for number in numbers))
         lines += [f"{number:>5}  {line}" for number, line in enumerate(code.split("\n"), place.first)]
     return "\n".join(lines)
+
+
+def one_per_cause(findings: Sequence[Finding]) -> list[Finding]:
+    """Merge the findings with the same cause into the gravest of them. Accepted ones stay apart from the others."""
+
+    def gravity(one: Finding) -> tuple[bool, ...]:
+        return one.stops, one.stops and not one.key, one.is_undecided, one.warns
+
+    alike: dict[object, list[Finding]] = {}
+    for place, one in enumerate(findings):
+        alike.setdefault((one.cause, bool(one.accepted)) if one.cause else place, []).append(one)
+    merged = []
+    for some in alike.values():
+        first = max(some, key=gravity)
+        keys = [one.key for one in some if first.key and one.key and gravity(one) == gravity(first)]
+        related = [key for key in dict.fromkeys([*first.related_keys, *keys]) if key != first.key]
+        anomalies = list(dict.fromkeys(sign for one in (first, *some) for sign in one.anomalies))
+        merged.append(msgspec.structs.replace(first, related_keys=related, anomalies=anomalies))
+    return merged
+
+
+SYMPTOM_MAX = 600
 
 
 def headline(run: Path) -> list[str]:

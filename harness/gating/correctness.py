@@ -20,10 +20,11 @@ from harness.campaigns.limits import Limits
 from harness.campaigns.runner import TREND_FILE
 from harness.campaigns.workload_totals import overall
 from harness.errors import HarnessError, UsageError
-from harness.gating.answers import Answer, Finding, Inquiry, headline, numbered_lines, symptom
+from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
 from harness.gating.attribution import OLD_FAILURES
 from harness.gating.cause import explanation
 from harness.gating.edits import Edit
+from harness.gating.failed_runs import SUBJECT, described, finding_of_run
 from harness.gating.floor import ExtraTime, Floor
 from harness.gating.origin import Origins
 from harness.gating.read_settings import read_settings
@@ -170,10 +171,12 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
     findings = [] if hunter.new is None else [_new_failure(inquiry, hunter, hunter.new, changed)]
     for sign, entry in hunter.old.items():
         directory = hunter.runner.folder / entry.folder
-        text = f"The base has this failure too, so it does not stop the change: {sign}."
+        text = "The base has this failure too, so it does not stop the change."
         if sign in hunter.origins.undecided:
-            text = f"The base has this failure too, but perhaps less often: {sign}."
-        findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
+            text = "The base has this failure too, but perhaps less often."
+        finding = finding_of_run(directory, sign, text)
+        finding.level, finding.is_undecided = "warning", sign in hunter.origins.undecided
+        findings.append(finding)
     remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
     page = campaign_report(hunter.runner.folder)
     valid = hunter.valid
@@ -251,7 +254,7 @@ def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:
     if entry := next((one for one in broken if one.number > FIRST), None):
         return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.runner.folder / entry.folder})")
     if hunter.origins.undecided:
-        subject = f"{hunter.origins.undecided[0]} may be more frequent than on the base"
+        subject = "a failure may be more frequent than on the base"
         return Limitation(Kind.PERHAPS_MORE_FREQUENT, subject, f"try another {SEED}")
     if hunter.origins.has_new:
         subject = "a run failed, but not when it was repeated; the protocol is probably not deterministic"
@@ -267,19 +270,14 @@ def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:
 
 def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
     directory = hunter.runner.folder / entry.folder
-    say(f"Found a new failure: {entry.sign}.")
+    say(f"Found a new failure: {entry.meaning or described(entry.sign)}.")
     inquiry.note("minimizing the failure and looking for its cause")
     smallest = None
     with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
         smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
     if smallest is None:
         record_steps(directory)
-    finding = Finding(
-        text=f"New failure: {entry.sign}.",
-        symptom=symptom(directory),
-        details=headline(directory),
-        run=str(directory),
-    )
+    finding = finding_of_run(directory, entry.sign, f"New failure: {SUBJECT}.", entry.why)
     if hunter.origins.base_is_complete:
         shown = (
             smallest if smallest and not hunter.origins.fails_on_base(load_spec(smallest)[0]) else directory

@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.gating.answers import Answer
+from harness.gating.diff import FileDiff
 from harness.limitations import WEAKLY, Kind, Limitation
 
 CORRECT = "Is it still correct?"
@@ -100,6 +101,8 @@ class Decision(msgspec.Struct, kw_only=True):
     """whether a weak pass is inconclusive"""
     minutes: float = 10.0
     """the longest budget of a system"""
+    diff: list[FileDiff] = []
+    """the changed files, if the base is a commit"""
 
     @property
     def verdict(self) -> Verdict:

@@ -18,9 +18,10 @@ from harness.campaigns.jobs import DiedError, Failure, Job, attempt
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating import real_upgrades
-from harness.gating.answers import Answer, Finding, Inquiry, headline, symptom
+from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import CHANGE, OLD_FAILURES, Case, Origin
 from harness.gating.definitions import place_of
+from harness.gating.failed_runs import finding_of_run
 from harness.gating.formats import Difference, by_tag, differences
 from harness.gating.real_upgrades import BEHAVIOR, Upgrade
 from harness.gating.simulated_upgrades import CHECKED_MIN, Simulation, simulate, upgrade_space
@@ -156,15 +157,14 @@ class _Breaks:
     def _add_failure(self, origin: Origin, case: Case) -> None:
         run = case.shown[CHANGE] if origin == "new" else case.run
         directory = self._with_files(run.spec)
-        details = [run.why] if run.why else headline(directory)
-        details += [case.evidence] if case.total.rounds else []
+        finding = _failure(origin, case, MIXED, directory, run.why)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         unseen = (one for one in self._findings.values() if one.level == "failure" and not one.run)
         if origin == "mixed" and (cause := next(unseen, None)):
-            cause.run = str(directory)
-            cause.details += [f"A simulated upgrade fails with {case.failure.sign}.", *details]
+            cause.run, cause.events, cause.anomalies = finding.run, finding.events, finding.anomalies
+            cause.details += [f"A simulated upgrade fails. {finding.symptom}", *finding.details]
         else:
-            self._others.append(_failure(origin, case.failure.sign, MIXED, details, directory))
+            self._others.append(finding)
 
     def _with_files(self, spec: RunSpec) -> Path:
         """Repeat a simulated run with its files and its report."""
@@ -188,24 +188,24 @@ def _finding(difference: Difference) -> Finding:
     )
 
 
-def _failure(origin: Origin, what: str, key: str, details: list[str], directory: Path) -> Finding:
+def _failure(origin: Origin, case: Case, key: str, directory: Path, why: str) -> Finding:
     """Describe a failed run. Only an incompatibility can be accepted."""
-    return Finding(
-        text=f"{TEXTS[origin]}: {what.removesuffix('.')}.",
-        level="failure" if origin in ("new", "mixed") else "warning",
-        key=key if origin == "mixed" else "",
-        symptom=symptom(directory),
-        details=details,
-        run=str(directory),
-    )
+    finding = finding_of_run(directory, case.failure.sign, f"{TEXTS[origin]}.", why)
+    finding.level = "failure" if origin in ("new", "mixed") else "warning"
+    finding.key = key if origin == "mixed" else ""
+    finding.is_undecided = origin == "undecided"
+    finding.details += [why] if why and why not in finding.symptom else []
+    finding.details += [case.evidence] if case.total.rounds else []
+    return finding
 
 
 def _real_finding(origin: Origin, case: Case, *, host_changed: bool) -> Finding:
     run, kind = case.run, case.failure.sign
-    details = ["The nodes ran as real processes.", *headline(run.directory), case.evidence]
     # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
     key = f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED
-    return _failure(origin, run.why, key, details, run.directory)
+    finding = _failure(origin, case, key, run.directory, run.why)
+    finding.details.insert(0, "The nodes ran as real processes.")
+    return finding
 
 
 def _summary(new: System, simulation: Simulation, is_upgraded: bool | None) -> str:

@@ -49,7 +49,7 @@ class Floor:
         """Return the limitation of a hunt with so many ``valid`` runs, if these are too few."""
         if valid >= self.runs:
             return []
-        what = f"only {valid} of the required {self.runs} runs were valid"
+        what = f"the search made only {valid} of the required {self.runs} valid runs"
         return [self.shortfall(what, valid / self.runs, hunted_s, is_required=self.requires_runs)]
 
 

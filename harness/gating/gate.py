@@ -30,7 +30,7 @@ from harness.gating import (
     surroundings,
     untested,
 )
-from harness.gating.answers import Answer, Inquiry, numbered_lines
+from harness.gating.answers import Answer, Inquiry, numbered_lines, one_per_cause
 from harness.gating.change import HOST, Change, is_ours
 from harness.gating.decision import (
     CHECKED,
@@ -358,6 +358,7 @@ class Gate:
                 )
                 for place in finding.places
             ]
+        section.answer.findings = one_per_cause(section.answer.findings)
         self._sections.append(section)
 
 

@@ -11,8 +11,9 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 import msgspec
 
-from harness.campaigns.markdown_summary import escaped, markdown_table
-from harness.gating import summary
+from harness.campaigns.markdown_summary import escaped
+from harness.diagnosis.prose import code_spans
+from harness.gating import skipped, summary
 from harness.gating.answers import Finding
 from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
 from harness.gating.summary import Point, actions, heading, worst_first
@@ -72,7 +73,9 @@ def _encodable(value: Any) -> Any:
 
 def _described(section: Section, finding: Finding) -> list[str]:
     remedies = (f"{what}: {text}" for what, text in actions(section, finding))
-    return [" ".join(line.split()) for line in (heading(finding), *finding.details, *remedies)]
+    anomalies = [f"Anomalies: {', '.join(finding.anomalies)}"] if finding.anomalies else []
+    lines = heading(finding), *anomalies, *finding.events, *finding.details, *remedies
+    return [" ".join(line.split()) for line in lines]
 
 
 def _outcome(section: Section) -> str:
@@ -107,28 +110,46 @@ def markdown(decision: Decision) -> str:
     for point in points:
         lines += _paragraphs(decision, point)
     if not points:
-        lines += [escaped(summary.reason(decision)), ""]
+        lines += [_text(summary.reason(decision)), ""]
     if rows := summary.rows(decision):
-        cells = [
-            (summary.label(decision, one), f"{MARKS[one.word]} {one.word}", summary.statement(one))
-            for one in rows
-        ]
-        lines += markdown_table(("Splitbrain checked", "Result", "Evidence"), cells)
-    lines += [f"{escaped(line)}\n" for line in summary.tolerated(decision)]
+        lines += ["| Splitbrain checked | Result | Evidence |", "|---|---|---|"]
+        lines += [*(_row(decision, one) for one in rows), ""]
+    remarks = summary.after_failure(decision), *summary.tolerated(decision)
+    lines += [f"{_text(line)}\n" for line in remarks if line]
     what, command = summary.again(decision)
     return "\n".join([*lines, f"{escaped(decision.versions)} {what}: {_code(command)}", ""])
 
 
+def _row(decision: Decision, section: Section) -> str:
+    label, evidence = escaped(summary.label(decision, section)), _text(summary.statement(section))
+    return f"| {label} | {MARKS[section.word]} {section.word} | {evidence} |"
+
+
+def _text(text: str) -> str:
+    """Escape a text, but keep its names in backticks as code. A bar in one would end the cell of a table."""
+    parts = []
+    for part, is_code in code_spans(" ".join(text.split())):
+        if is_code and "|" not in part:
+            parts.append(f"`{printable(part)}`")
+        else:  # escaping strips the spaces at both ends
+            parts.append(
+                " " * part.startswith(" ") + escaped(part) + " " * (part != " " and part.endswith(" "))
+            )
+    return "".join(parts)
+
+
 def _paragraphs(decision: Decision, point: Point) -> Iterator[str]:
     """Yield a point as Markdown. A failure comes with its lines of code, and with what to do."""
-    text, finding = escaped(summary.named(decision, point)), point.finding
+    text, finding = _text(summary.named(decision, point)), point.finding
     yield f"**{text}**\n" if decision.deciding else f"{text}\n"
     if finding is None or not (finding.run or decision.deciding):
         return
     if finding.source:
         yield "".join(f"    {printable(line)}\n" for line in finding.source.splitlines())
+    if finding.events:
+        yield "".join(f"{number}. {_text(one)}\n" for number, one in enumerate(finding.events, 1))
     said = finding.symptom.rstrip(".…")  # a detail may repeat it at greater length
-    yield from (f"- {escaped(one)}" for one in finding.details if not (said and one.startswith(said)))
+    yield from (f"- {_text(one)}" for one in finding.details if not (said and one.startswith(said)))
     yield from (f"- {what}: {_code(line)}" for what, line in actions(point.section, finding))
     yield ""
 
@@ -150,7 +171,7 @@ def github_annotations(decision: Decision) -> Iterator[str]:
     room = ANNOTATIONS_MAX
     for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
         level = "error" if finding.stops else "notice" if finding.accepted else "warning"
-        message = _for_github("\n".join([finding.text, *finding.details]))
+        message = _for_github("\n".join(filter(None, [finding.symptom, finding.text, *finding.details])))
         title = f"title={_property(section.title)}"
         places = [f"file={_property(p.file)},line={p.first},endLine={p.last},{title}" for p in finding.places]
         places = places or [title]
@@ -169,6 +190,15 @@ def _for_github(text: str) -> str:
 
 def _property(text: str) -> str:
     return _for_github(text).replace(":", "%3A").replace(",", "%2C")
+
+
+def _message(section: Section) -> str:
+    """Return why a test case fails, with the identifiers of its anomalies for the tools that group failures."""
+    findings = section.answer.findings
+    deciding = [one for one in findings if one.stops][:1] or [one for one in findings if one.is_undecided]
+    text = deciding[0].text if section.answer.verdict == "invalid" else section.answer.undecided
+    anomalies = ", ".join(sign for one in deciding for sign in one.anomalies)
+    return f"{text} [{anomalies}]" if anomalies else text
 
 
 def junit(decision: Decision) -> str:
@@ -198,8 +228,7 @@ def junit(decision: Decision) -> str:
                 SubElement(case, "skipped", message=section.answer.summary)
             SubElement(case, "system-out").text = text
         else:
-            stops = (finding.text for finding in section.answer.findings if finding.stops)
-            message = next(stops, section.answer.undecided)
+            message = _message(section)
             SubElement(case, "failure", type=section.answer.verdict, message=message).text = text
     indent(suites)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{printable(tostring(suites, encoding="unicode"))}\n'
@@ -216,6 +245,7 @@ def html(decision: Decision, directory: Path) -> str:
         (),
         decision=decision,
         link=link,
+        asked=[one for one in decision.sections if not skipped.is_after_failure(one.answer)],
         outcome=_outcome,
         listed=_listed,
         summary=summary,

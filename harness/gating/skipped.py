@@ -9,6 +9,8 @@ from harness.gating.answers import Answer, Finding, Place
 from harness.gating.edits import Edit
 from harness.limitations import Kind, Limitation
 
+ALREADY_FAILED = "The change had already failed."
+
 
 def without_base() -> Answer:
     """Return the answer to a comparison of a protocol that the base lacks."""
@@ -33,7 +35,11 @@ def not_simulated() -> Answer:
 
 def after_failure() -> Answer:
     """Return the answer to a question that could no longer change the decision."""
-    return Answer(summary="The change had already failed.", skipped=True)
+    return Answer(summary=ALREADY_FAILED, skipped=True)
+
+
+def is_after_failure(answer: Answer) -> bool:
+    return answer.summary == ALREADY_FAILED and not (answer.findings or answer.limitations)
 
 
 def add_early_end(answer: Answer) -> None:

@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.gating import acceptance
+from msgspec.structs import replace
+
+from harness.gating import acceptance, skipped
 from harness.gating.answers import Finding
 from harness.gating.decision import CHECKED, DEPLOYABLE, NOTICED, SLOWER, TESTED, Decision, Section
 from harness.gating.floor import MINUTES_MAX
@@ -46,7 +48,7 @@ class Point(NamedTuple):
 def points(decision: Decision) -> list[Point]:
     """Return why a change has not passed, or else what to check before it is merged. The main point is first."""
     if decision.deciding:
-        return [point for section in decision.deciding for point in _obstacles(section)]
+        return _each_cause_once([point for section in decision.deciding for point in _obstacles(section)])
     sections = sorted(decision.sections, key=lambda one: one.question not in (NOTICED, TESTED))
     weak = [(one, section) for section in sections for one in section.answer.lacking(Effect.WEAK)]
     weak.sort(key=lambda pair: rank(pair[0]))
@@ -58,6 +60,18 @@ def points(decision: Decision) -> list[Point]:
     found = list(distinct.values())
     # A terminal shows only the first few warnings, and a weakened check can hide any failure.
     return [*found[:1], *sorted(found[1:], key=lambda point: point.section.question != CHECKED)]
+
+
+def _each_cause_once(found: list[Point]) -> list[Point]:
+    """Put the failures that may be new first, and leave out what two questions found, unless a line can accept it."""
+    distinct: dict[object, Point] = {}
+    for place, point in enumerate(found):
+        finding = point.finding
+        is_shared = finding is not None and finding.cause and not finding.key
+        distinct.setdefault(
+            (point.section.protocol, finding.cause) if finding and is_shared else place, point
+        )
+    return sorted(distinct.values(), key=lambda point: not (point.finding and point.finding.is_undecided))
 
 
 def _point(section: Section, limitation: Limitation) -> Point:
@@ -76,10 +90,8 @@ def _obstacles(section: Section) -> Iterator[Point]:
 
 def _harm(finding: Finding) -> str:
     """Say where the harm is done, and what a client saw of it. A failure that a line can accept says why."""
-    if not finding.symptom:
+    if finding.key or not finding.symptom:
         return heading(finding)
-    if finding.key:
-        return f"{heading(finding)} {finding.symptom}"
     return _where(finding) + finding.symptom
 
 
@@ -104,9 +116,8 @@ def _is_repeated(section: Section, finding: Finding) -> bool:
 
 
 def tolerated(decision: Decision) -> list[str]:
-    """Return what the runs of real systems let pass. In simulation it is routine, and only in the report."""
-    real = {one.protocol for one in decision.sections if one.question == TESTED}
-    return [line for one in decision.sections if one.protocol in real for line in one.answer.tolerated]
+    """Return what the runs let pass, if a reviewer must know it. The report has the rest."""
+    return [line for one in decision.sections for line in one.answer.notable]
 
 
 def reason(decision: Decision) -> str:
@@ -152,7 +163,26 @@ def rows(decision: Decision) -> list[Section]:
         one
         for one in decision.sections
         if one.question != CHECKED or one.answer.findings or one.answer.limitations
+        if not skipped.is_after_failure(one.answer)
     ]
+
+
+def after_failure(decision: Decision) -> str:
+    """Return one sentence about all that was skipped because the change had failed; "" if nothing was."""
+    moot = [one for one in decision.sections if skipped.is_after_failure(one.answer)]
+    asked = {one.protocol for one in decision.sections if one not in moot}
+    systems = list(dict.fromkeys(one.protocol for one in moot if one.protocol and one.protocol not in asked))
+    has_several = len(asked - {""}) > 1
+    statements = [
+        f"{one.statement} ({one.protocol})" if has_several and one.protocol else one.statement
+        for one in moot
+        if one.protocol not in systems and one.question != CHECKED
+    ]
+    parts = [
+        listing(statements, len(moot)),
+        f"all checks of {listing(systems, len(moot))}" if systems else "",
+    ]
+    return f"Skipped after the failure: {'; '.join(filter(None, parts))}." if any(parts) else ""
 
 
 def label(decision: Decision, section: Section) -> str:
@@ -165,11 +195,11 @@ def statement(section: Section) -> str:
     if answer.verdict == "unknown":
         return sentence(answer.undecided)
     if failures := [finding for finding in worst_first(section) if finding.level == "failure"]:
-        return heading(failures[0])
+        return _without_symptom(failures[0])
     if answer.skipped:
         return answer.summary
     if section.word == "warning":
-        warnings = (re.split(r"[.;] ", heading(one))[0] for one in answer.findings if one.warns)
+        warnings = (re.split(r"[.;] ", _without_symptom(one))[0] for one in answer.findings if one.warns)
         concerns = [
             *(one.subject for one in answer.lacking(Effect.WEAK)),
             *warnings,
@@ -190,8 +220,13 @@ def _where(finding: Finding) -> str:
 
 
 def heading(finding: Finding) -> str:
+    """Return a finding in full. That of a failed run begins with what happened."""
     accepted = f" Accepted because {finding.accepted}" if finding.accepted else ""
-    return f"{_where(finding)}{finding.text}{accepted}"
+    return f"{_where(finding)}{' '.join(filter(None, (finding.symptom, finding.text)))}{accepted}"
+
+
+def _without_symptom(finding: Finding) -> str:
+    return heading(replace(finding, symptom=""))
 
 
 def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
@@ -200,6 +235,14 @@ def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
         yield REPLAY, f"splitbrain replay {run_argument(Path(finding.run))}"
         if (test := Path(finding.run, shrunk.FOLDER, regression.FILE)).is_file():
             yield CONFIRM, shlex.join(["pytest", str(test)])
+    yield from _accepting(section, finding)
+    for key in (
+        finding.related_keys if finding.percent is None else ()
+    ):  # a slowdown's details have its others
+        yield from _accepting(section, replace(finding, key=key))
+
+
+def _accepting(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
     line = acceptance.suggestion(section.protocol, finding)
     if finding.stops and line:
         intent = "if it is intended"
@@ -222,5 +265,6 @@ def _lacks_sync(finding: Finding) -> bool:
 
 def worst_first(section: Section) -> list[Finding]:
     return sorted(
-        section.answer.findings, key=lambda one: (not one.stops, not _awaits_acceptance(one), not one.warns)
+        section.answer.findings,
+        key=lambda one: (not one.stops, not _awaits_acceptance(one), not one.is_undecided, not one.warns),
     )

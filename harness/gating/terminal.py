@@ -45,6 +45,7 @@ def lines(decision: Decision, report: Path) -> list[Line]:
         weaknesses = [_labelled("warning", decision, point) for point in points[1:] if point.is_weakness]
         warnings = [point for point in points[1:] if not point.is_weakness]
         return [*answers, *weaknesses, *_others(decision, warnings, room, "warning"), *end]
+    answers += [Line(text) for text in [summary.after_failure(decision)] if text]
     replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
     end += [Line(f"next: {command}") for command in replays[:1]]
     end += _acceptances(points[0], "next:")
@@ -92,7 +93,7 @@ def _acceptances(point: Point, prefix: str) -> Iterator[Line]:
     for what, text in _actions(point):
         if what not in (summary.REPLAY, summary.CONFIRM):
             yield Line(f"{prefix} {what[0].lower()}{what[1:]}: {_plain(text)}")
-    if point.finding and point.finding.related_keys:
+    if point.finding and point.finding.related_keys and point.finding.percent is not None:
         yield Line("      The report has a further line for each of the other costs.")
 
 

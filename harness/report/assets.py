@@ -9,6 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from harness.diagnosis.prose import code_spans
 from harness.storage.store import write_atomic
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def _environment() -> Environment:
     compiled = None  # compiling the templates takes longer than writing a report
     with suppress(OSError, RuntimeError):  # there is no private temporary directory
         compiled = FileSystemBytecodeCache(pattern="splitbrain-%s")
-    return Environment(
+    environment = Environment(
         bytecode_cache=compiled,
         loader=PackageLoader("harness.report", "templates"),
         autoescape=True,
@@ -60,6 +61,18 @@ def _environment() -> Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    environment.filters["with_code"] = _with_code
+    return environment
+
+
+def _with_code(text: str) -> str:
+    """Escape a text, and mark its names in backticks as code."""
+    from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
+
+    parts = (
+        Markup("<code>{}</code>").format(part) if is_code else part for part, is_code in code_spans(text)
+    )
+    return Markup("").join(parts)
 
 
 def write(path: Path, page: str) -> Path:

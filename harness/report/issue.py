@@ -102,12 +102,15 @@ def _code(word: str) -> str:
 def markdown(failed: Failure, archive: Archive) -> str:
     run, case, found, summary = failed
     out, system = _Writer(archive.redactor), tested(run, archive.redactor)
-    out.line("#", f"{system.name}: {summary.broken[0]}")
+    out.line("#", f"{system.name}: {summary.opening.rstrip('.') or summary.broken[0]}")
     for label, text in (
         ("Promise", summary.promise),
         ("Observed", f"{summary.title} {' '.join(summary.also)}"),
         ("First violated invariant", summary.invariant.text if summary.invariant else ""),
-        ("Details", " ".join([summary.details, *summary.facts, summary.logged])),
+        (
+            "Details",
+            " ".join([summary.effect, summary.details, *summary.facts, summary.logged or summary.error]),
+        ),
         ("Cause", f"{summary.byzantine} {summary.cause}"),
         ("System", system.system),
         ("Version", system.version),

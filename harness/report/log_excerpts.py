@@ -21,13 +21,8 @@ PASSING_BYTES = 1 << 19
 """how much is read of the logs of a run without anomalies"""
 REACH_NS, MARGIN_NS = 10 * prose.SECOND, prose.SECOND // 4
 """how far from the damage an excerpt goes back for a fault, and what it adds on both sides"""
-LEVELS = (
-    re.compile(
-        rb'\b(?:ERROR|FATAL|PANIC|CRIT|panic:|E \|)|(?:level|"s")\W+(?:error|fatal|[EF]\b)|^[EF]\d{4} '
-    ),
-    re.compile(rb'\b(?:WARN|W \|)|(?:level|"s")\W+(?:warn|W\b)|^W\d{4} |\d # '),
-)
-"""errors and warnings in common log formats"""
+WARNING_LEVEL = re.compile(rb'\b(?:WARN|W \|)|(?:level|"s")\W+(?:warn|W\b)|^W\d{4} |\d # ')
+"""marks a warning in common log formats"""
 
 
 class Row(msgspec.Struct):
@@ -123,7 +118,7 @@ def excerpts(folder: Path, found: Findings, lines: Sequence[LogLine], redactor: 
     if is_timed:
         lines = [line for line in lines if line.time is not None and window[0] <= line.time <= window[1]]
     else:
-        lines = [line for line in lines if level(line) < len(LEVELS)]
+        lines = [line for line in lines if level(line) < 2]
     repeats = Counter(line.template for line in lines)
     # Lines that also occur at other times are routine, and say less than those that occur only here.
     chosen = sorted(
@@ -152,9 +147,9 @@ def first_of_each(lines: Iterable[LogLine]) -> list[LogLine]:
 
 def level(line: LogLine) -> int:
     """Return 0 for an error or a stack trace, 1 for a warning, and 2 for any other line."""
-    if line.frames:
+    if line.is_error:
         return 0
-    return next((rank for rank, words in enumerate(LEVELS) if words.search(line.text)), len(LEVELS))
+    return 1 if WARNING_LEVEL.search(line.text) else 2
 
 
 def _events(found: Findings) -> list[Row]:

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from checkers import exemptions, scope
-from harness.diagnosis import prose, run_limitations, verdict_summary
+from harness.diagnosis import prose, references, run_limitations, verdict_summary
 from harness.diagnosis.case import Case
-from harness.diagnosis.findings import findings, of_smallest
+from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline
 from harness.report import assets
 from harness.report.diagram import diagram
@@ -71,6 +71,15 @@ class About(msgspec.Struct, kw_only=True):
     """for the logs of a run"""
 
 
+def _stand_ins(case: Case, found: Findings) -> list[str]:
+    """Say what the numbers in the worst anomaly's operations stand for."""
+    if case.stand_ins is None or not found.incidents:
+        return []
+    return case.stand_ins.legend(
+        op for one in found.incidents[0].operations for op in (one.invoke, one.complete) if op
+    )
+
+
 def draw(case: Case, about: About) -> str:
     """Return the report as HTML."""
     notes = list(about.notes)
@@ -93,6 +102,8 @@ def draw(case: Case, about: About) -> str:
         diagrams=diagrams,
         prose=prose,
         headline=headline(*summarized),
+        listed=references.listed,
+        stand_ins=_stand_ins(*summarized),
         smallest=case.smallest if smallest else None,
         heading=verdict_summary.heading(case),
         sentence=verdict_summary.sentence(case, found.faults),

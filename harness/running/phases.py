@@ -17,6 +17,7 @@ from harness.planning.plan import Plan
 from harness.planning.run_options import RETRIES, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
+from harness.planning.unusual_data import READS, UnusualData, unusual_client
 from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
@@ -33,7 +34,6 @@ from harness.running.recovery_wait import repeat_failed_reads, repeat_lagging_re
 from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
-from harness.running.unusual_data import READS, UnusualData, unusual_client
 from nodes.description import Translate
 from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit

@@ -24,7 +24,7 @@ from harness.shrinking.step_taps import DebuggingTap, StateTap
 from harness.sim.environment import drive
 from harness.sim.tap import Reached, Tap
 from harness.storage import run_reader
-from harness.storage.messages_file import MESSAGES_FILE, Activity, read_messages, write_messages
+from harness.storage.messages_file import ALTERED_FILE, MESSAGES_FILE, Activity, read_messages, write_messages
 from harness.storage.run_reader import Run
 from harness.storage.steps_file import STEPS_FILE, Blame, read_steps, write_steps
 
@@ -115,6 +115,8 @@ def _record(
             f"{folder}: the replay differs from the original run, so the code has changed or is not "
             "deterministic; run the test again"
         )
+    if first.altered:
+        write_messages(folder, first.altered, ALTERED_FILE)
     detailed = _detailed(first.activities, focus_ns(case, found))
     first.finish()
     limit = steps_max() * NODES // max(NODES, len(case.nodes)) if run.verdict == "invalid" else 0

@@ -50,7 +50,7 @@ from harness.shrinking.regression import FILE, regression
 from harness.shrinking.steps import fewest_steps, written_down
 from harness.storage import node_data
 from harness.storage.experiments import EXPERIMENTS_FILE
-from harness.storage.messages_file import MESSAGES_FILE
+from harness.storage.messages_file import ALTERED_FILE, MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SECOND, SHRUNK_FILE, Shrunk
 from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import write_atomic
@@ -237,7 +237,7 @@ def shrink(
         return None, outcome
     if best.simulated:
         smallest.mkdir(exist_ok=True)
-        for outdated in (MESSAGES_FILE, STEPS_FILE, EXPERIMENTS_FILE):
+        for outdated in (MESSAGES_FILE, ALTERED_FILE, STEPS_FILE, EXPERIMENTS_FILE):
             (smallest / outdated).unlink(missing_ok=True)
         running.execute(best, smallest, report=False)
         if outcome.complete:

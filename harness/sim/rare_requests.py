@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from harness.planning.random_streams import Stream
-from harness.running.unusual_data import KEYS, VALUES
+from harness.planning.unusual_data import KEYS, VALUES
 from nodes.description import System
 from nodes.request_limits import NESTED_MAX
 

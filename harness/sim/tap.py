@@ -17,6 +17,7 @@ from harness.sim.step_faults import tag_of
 from harness.storage import messages_file as kinds
 from harness.storage.messages_file import Activity
 from nodes import kernel, usage
+from nodes.alterations import ALTERED
 
 UNTOLD = frozenset({usage.KIND, "invariants", "compatibility"})
 """kinds of trace events that are the harness's bookkeeping"""
@@ -48,6 +49,8 @@ class Tap:
         self._ends = ends
         self._periods = periods
         self.activities: list[Activity] = []
+        self.altered: list[Activity] = []
+        """the messages that Byzantine nodes altered, also outside the periods"""
         self.detailed = detailed
         self.nodes: dict[str, TappedNode] = {}
         self.links: list[TappedLink] = []
@@ -183,6 +186,16 @@ class TappedNode(SimNode):
     def start(self) -> None:
         if not self._tap.is_over():
             super().start()
+
+    def lie(self, plan: kernel.Lie) -> None:
+        super().lie(plan)
+        if self._liar is not None:
+            self._liar.report = self._altered
+
+    def _altered(self, data: dict[str, Any]) -> list[kernel.Effect]:
+        """An event in the trace would make the replay differ from its run."""
+        self._tap.altered.append(self._tap.activity(kinds.TRACE, self.name, type=ALTERED, body=data))
+        return []
 
     def request(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         fields = {**_plain(body), "msg_id": msg_id}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -21,6 +22,10 @@ LOG_FILE, TIMES_FILE, TEMPLATES_FILE = "stderr.log", "log-times.json", "log-temp
 BYTES_MAX, LINE_BYTES = 16 << 20, 2000
 """how much is read of all logs of a run, and of one line"""
 CHUNK = 1 << 20
+ERROR_LEVEL = re.compile(
+    rb'\b(?:ERROR|FATAL|PANIC|CRIT|panic:|E \|)|(?:level|"s")\W+(?:error|fatal|[EF]\b)|^[EF]\d{4} '
+)
+"""marks an error in common log formats"""
 
 
 class LogLine(NamedTuple):
@@ -33,6 +38,10 @@ class LogLine(NamedTuple):
     template: str
     frames: tuple[bytes, ...] = ()
     """all lines of a stack trace, whose exception is ``text``; empty for an ordinary line"""
+
+    @property
+    def is_error(self) -> bool:
+        return bool(self.frames or ERROR_LEVEL.search(self.text))
 
 
 class Templates(msgspec.Struct):

@@ -12,6 +12,8 @@ import msgspec
 from harness.storage.store import write_atomic
 
 MESSAGES_FILE = "messages.jsonl"
+ALTERED_FILE = "altered.jsonl"
+"""has the same format, and only the messages that Byzantine nodes altered"""
 
 MESSAGE, REQUEST, REPLY = "message", "request", "reply"
 TIMER, WRITE, STATE, TRACE = "timer", "write", "state", "trace"
@@ -46,17 +48,17 @@ class Activity(msgspec.Struct, omit_defaults=True, kw_only=True):
     """the token of the sender's latest write, if that was not yet on disk when the message left"""
 
 
-def write_messages(folder: Path, activities: Iterable[Activity]) -> None:
-    write_atomic(folder / MESSAGES_FILE, msgspec.json.Encoder().encode_lines(activities))
+def write_messages(folder: Path, activities: Iterable[Activity], name: str = MESSAGES_FILE) -> None:
+    write_atomic(folder / name, msgspec.json.Encoder().encode_lines(activities))
 
 
-def read_messages(folder: Path) -> list[Activity]:
+def read_messages(folder: Path, name: str = MESSAGES_FILE) -> list[Activity]:
     """Read a run's activities up to the first damaged line; none if the file is missing."""
     found: list[Activity] = []
     decode = msgspec.json.Decoder(Activity).decode
     with (
         suppress(OSError, ValueError, RecursionError, msgspec.MsgspecError),
-        (folder / MESSAGES_FILE).open("rb") as file,
+        (folder / name).open("rb") as file,
     ):
         found.extend(map(decode, file))
     return found

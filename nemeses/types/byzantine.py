@@ -27,7 +27,7 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing, of_nodes
+from nemeses.phrases import Phrase, count, listing, of_nodes, were
 from nemeses.port import ByzantinePort, CorePort, Lie, NodeState
 from nemeses.targets import resolve
 
@@ -77,28 +77,27 @@ def _by_all(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     return [slot.fault(family, shape, slot.nodes)]
 
 
-# Byzantine behaviour -> its description in reports; {} stands for the deceived nodes.
+# Byzantine behaviour -> what a node was told to do, which it may have had no occasion for; {} stands for the victims.
 _LIES = {
-    "equivocate": "sent different messages to {} than to the other nodes",
-    "withhold": "withheld messages from {}",
-    "delay": "delayed outgoing messages",
-    "replay": "replayed old messages",
-    "corrupt": "sent corrupted values",
-    "censor": "censored some clients' requests",
-    "forge": "forged messages from {}",
-    "amnesia": "forgot recently sent messages",
-    "twin": "ran as two instances, one of which talked to {}",
-    "improvise": "fabricated messages",
-    TAMPER: "falsified single fields of messages",
+    "equivocate": "equivocate",
+    "withhold": "withhold messages from {} and some clients",
+    "delay": "delay outgoing messages",
+    "replay": "replay old messages",
+    "corrupt": "corrupt values in its messages",
+    "censor": "censor some clients' requests",
+    "forge": "forge messages from {}",
+    "amnesia": "forget recently sent messages",
+    "twin": "run as two instances, one of which talks to {}",
+    "improvise": "fabricate messages",
+    TAMPER: "falsify single fields of messages",
 }
 
 
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     victims = detail.get("victims")
     named = listing([str(name) for name in victims] if isinstance(victims, list) else [])
-    return Phrase(
-        listing(targets) or "a node", "", _LIES.get(str(detail.get("shape")), "misbehaved").format(named)
-    )
+    behaviour = _LIES.get(str(detail.get("shape")), "misbehave").format(named)
+    return Phrase(listing(targets) or "a node", were(targets or [""]), f"made to {behaviour}")
 
 
 def _observed(evidence: dict[str, Any]) -> str:

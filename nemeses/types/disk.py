@@ -262,14 +262,14 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 
 def _places(files: Mapping[str, Any]) -> str:
-    """Say where the damage is, as in " (wal/0.log at byte 512)". Of several nodes, each is named."""
+    """Say where the damage is, as in " (at byte 512 of the file `wal/0.log`)". Of several nodes, each is named."""
     places = {node: _place(file["path"], file["offset"]) for node, file in files.items()}
     named = [place if len(places) == 1 else f"{node}: {place}" for node, place in places.items()]
     return f" ({'; '.join(named)})" if named else ""
 
 
 def _place(path: str, offset: int) -> str:
-    return f"{path} at byte {offset:,}"
+    return f"at byte {offset:,} of the file `{path}`"
 
 
 def _observed(evidence: dict[str, Any]) -> str:
@@ -279,7 +279,7 @@ def _observed(evidence: dict[str, Any]) -> str:
         if "damaged" in state:
             what = f"{name} was restarted with {count(state['damaged'], 'byte')} changed or missing"
             if "file" in state:
-                what += f" in {_place(state['file'], state['offset'])}"
+                what += f" {_place(state['file'], state['offset'])}"
                 what += ", which it read" if state["was_read"] else ""
         elif state.get("refused"):
             what = f"{name} had {count(state['refused'], 'write')} rejected"

@@ -33,7 +33,7 @@ PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
 REAL_RUNS = {
     r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
     r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",
-    r"(?m)^(Details|Cause|Faults|Log|Also): .*\n": "",
+    r"(?m)^(Effect|Details|Cause|Faults|Log|Also): .*\n": "",
     r"(?m)^warning\b.*(overloaded| s late|CPU|little was tested).*\n": "",
     r"\b(run|fault|node|operation|case)s\b": r"\1",
 }

@@ -12,7 +12,7 @@ from tests.docs import pages
 PAGE = "tutorial-campaign.md"
 VARYING = pages.REAL_RUNS | {
     r"(?m)^(tolerated|warning): .*\n": "",  # depends on where the faults fall
-    r"(?m)^(Linearizability violation|Stale read): .*": "ANOMALY",
+    r"(?m)^(Linearizability violation|Stale read)\b.*": "ANOMALY",
     # A failure that shrinking had no time to move into simulation is not retried there.
     r"(?m)^recurred, .*\n| \+ up to .* of known failures": "",
 }

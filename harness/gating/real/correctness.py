@@ -18,9 +18,11 @@ from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.limits import Limits
 from harness.gating import skipped
-from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.answers import Answer, Inquiry
 from harness.gating.correctness import QuietProgress, tolerated_by, warnings_of
+from harness.gating.failed_runs import finding_of_run
 from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
+from harness.gating.real import tolerated
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
@@ -195,13 +197,13 @@ class RealHunt:
             answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
         answer.tolerated = tolerated_by(state.tried)
+        pairs = tolerated.paired(self._bench.runs.ended)
+        answer.notable = [*tolerated.notable([*self.runs, *(change for _, change in pairs)], pairs)]
         if base := self._bench.base_failure:
             nodes = count(base.spec.nodes, "node")
             text = f"The base fails without faults, on {nodes}, so the change was tested alone."
-            details = headline(base.directory) or [base.why]
-            answer.findings.append(
-                Finding(text=text, level="warning", details=details, run=str(base.directory))
-            )
+            finding = finding_of_run(base.directory, "".join(base.anomalies[:1]), text, base.why)
+            answer.findings.append(replace(finding, level="warning", cause=""))
         self._bench.attribution.report(self._bench.cases, answer)
         return answer
 

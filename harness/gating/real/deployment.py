@@ -12,6 +12,7 @@ from harness.gating import skipped
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import UPGRADING, Case
 from harness.gating.deployment import MIXED
+from harness.gating.failed_runs import finding_of_run
 from harness.gating.real.attribution import finding_of
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import PAIR, Run, plain_run
@@ -92,19 +93,17 @@ class Deployments:
         subject = _words(name, run).capitalize()
         if key in self._accepted and self._passes_alone(run):
             # An intended break needs no proof, whose repetitions would take the time of the hunt.
-            text = f"{subject} failed where the new version alone passed: {run.anomalies[0]}."
-            self._breaks[key] = Finding(text=text, key=key, details=[run.why], run=str(run.directory))
+            text = f"{subject} failed where the new version alone passed."
+            self._breaks[key] = replace(
+                finding_of_run(run.directory, run.anomalies[0], text, run.why), key=key
+            )
             return
         for case in self._bench.attribute(run, UPGRADING):
-            origin, sign = attribution.origin(case), case.failure.sign
+            origin = attribution.origin(case)
             if origin == "mixed":
-                self._breaks[key] = finding_of(
-                    case, f"{subject} fails where each version alone passes: {sign}.", key
-                )
+                self._breaks[key] = finding_of(case, f"{subject} fails where each version alone passes.", key)
             elif origin == "new":  # it is no incompatibility, so no line accepts it
-                self._breaks[""] = finding_of(
-                    case, f"{subject} fails, and so does the new version alone: {sign}."
-                )
+                self._breaks[""] = finding_of(case, f"{subject} fails, and so does the new version alone.")
             else:
                 self._cases.append(case)
 
@@ -118,13 +117,10 @@ class Deployments:
     def answer(self, unmixed: Iterable[Run]) -> Answer:
         """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""
         if not self._runs:
-            is_same = self._bench.subject.base is None
-            why = (
-                "Both versions have the same images and services"
-                if is_same
-                else "The change has already failed"
-            )
-            return Answer(summary=f"{why}, so no upgrade was run.", skipped=True)
+            if self._bench.subject.base is not None:
+                return skipped.after_failure()
+            summary = "Both versions have the same images and services, so no upgrade was run."
+            return Answer(summary=summary, skipped=True)
         if self._bench.has_failed and not self._breaks and any(run.unknown for run in self._runs.values()):
             return skipped.after_failure()
         checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]

@@ -14,6 +14,7 @@ from harness.live.runtime import line
 from harness.planning.random_streams import Stream
 from nemeses.port import Lie
 from nodes import kernel
+from nodes.alterations import traced
 from nodes.kernel import (
     MALFORMED_REQUEST,
     Effect,
@@ -128,6 +129,7 @@ class Interceptor:
         self._trace = trace
         self._heard = b""
         self._liar = Liar(self, name, {}, choices)
+        self._liar.report = traced
 
     @property
     def way(self) -> str:

@@ -18,6 +18,7 @@ from harness.diagnosis.console import run_headline
 from harness.diagnosis.findings import findings
 from harness.diagnosis.headline import Headline, headline
 from harness.storage import run_reader
+from tests.harness.diagnosis.support import unsupported
 
 S = 1_000_000_000
 MS = S // 1000
@@ -72,6 +73,14 @@ def summary(folder: Any) -> Headline:
     found = headline(case, findings(case, []))
     assert found is not None
     return found
+
+
+def assert_supported(folder: Path) -> Headline:
+    """Return the summary of a run, after checking each sentence against the records that it refers to."""
+    told = summary(folder)
+    wrong = unsupported(folder, told)
+    assert not wrong, wrong
+    return told
 
 
 def invalid(checker: str, *anomalies: Anomaly, **coverage: Any) -> Result:

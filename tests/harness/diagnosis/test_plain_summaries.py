@@ -9,7 +9,7 @@ from checkers.record import Record
 from checkers.requests import ClientName
 from checkers.result import Anomaly
 from harness.diagnosis.event_descriptions import client_words, with_plain_ids, with_plain_timestamps
-from harness.running.unusual_data import LABELS
+from harness.planning.unusual_data import LABELS
 from tests.harness.diagnosis.runs import MS, NODES, Run, S, fault_times, invalid, odd, sets, story, summary
 from tests.text import mentions
 

@@ -22,7 +22,9 @@ __all__ = ["only_the_hunt", "project"]  # fixtures
 
 VARYING = {r"\b[0-9a-f]{10}\b": "0123456789", r"\d+(?= simulated)": "N", r"(?<=\.py:)\d+": "LINE"}
 STALE = Finding(
-    text="New failure: linearizability:nonlinearizable.",
+    text="New failure: stale read.",
+    anomalies=["linearizability:nonlinearizable"],
+    events=["0.100 s: n0 acknowledged the write.", "0.200 s: A read on n1 returned null."],
     symptom="Stale read: on key 0, a read returned an older value than an earlier response had confirmed.",
     proof="Cause: the change to Node.read (kv.py:11-19).",
     details=["Cause: the change to Node.read (kv.py:11-19)."],
@@ -31,8 +33,15 @@ STALE = Finding(
     run="run",
 )
 SYNCS = Finding(text="The syncs per operation went from 1 to 2.", key="syncs", percent=100)
-RARE = Finding(text="This failure is too rare to tell.", level="warning", key="old:set:lost", run="run")
-UNATTRIBUTED = Limitation(Kind.UNATTRIBUTED, "a run failed with set:lost")
+RARE = Finding(
+    text="This failure is too rare to tell.",
+    symptom="After a power loss, n0 could not start: bad checksum in wal/0003.",
+    level="warning",
+    key="old:startup:panic",
+    run="run",
+    is_undecided=True,
+)
+UNATTRIBUTED = Limitation(Kind.UNATTRIBUTED, "a failure could not be attributed to either version")
 CASES = {
     "failed": {
         CORRECT: Answer(summary="", findings=[STALE]),

@@ -12,8 +12,8 @@ from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
+from harness.planning.unusual_data import READS, unusual_client
 from harness.running.run import Recording
-from harness.running.unusual_data import READS, unusual_client
 from harness.sim.malformed import CLIENT
 from nemeses.fault import Fault
 from nodes import kernel

@@ -1,4 +1,4 @@
-"""Each planted bug of the campaigns is caught in simulation, by all that should see it."""
+"""Each planted bug of the campaigns is caught in simulation, by all that should see it, and told from its record."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
+from tests.harness.diagnosis.runs import assert_supported
 from tests.sample_size import sized
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
@@ -74,5 +75,7 @@ def test_a_planted_bug_is_caught(hunt: list[Planned], tmp_path: Path) -> None:
         results = execute(spec, tmp_path / str(number), report=False).results
         missing -= {f"{result.checker}:{anomaly.type}" for result in results for anomaly in result.anomalies}
         if not missing:
+            if spec.bug in EARLY or sized(False, True):
+                assert_supported(tmp_path / str(number))
             return
     raise AssertionError(f"nobody saw {missing}")

@@ -59,7 +59,7 @@ LABELS = ("", "", "\u00e9\U0001f600", ':"\\/ ', "x" * 32)
 """what the names of all clients begin with"""
 BOUNDARIES = (0, 1, 10, 10, 100, 1 << 7, 1 << 8, 1 << 16, 1 << 31, 1 << 32, (1 << 53) + 1, 1 << 62)
 """the ``msg_id`` of a client's second request"""
-SHOWN_MAX = 100
+DAMAGED, SHOWN_MAX = "damaged: ", 100
 
 ONE, MANY, SUM, BALANCE = "one", "many", "sum", "balance"
 READS = {
@@ -99,7 +99,7 @@ class _Code:
 
     def decode(self, data: Any) -> Any:
         text = _text(data)
-        return self._originals[text] if text in self._originals else f"damaged: {text.decode()[:SHOWN_MAX]}"
+        return self._originals[text] if text in self._originals else f"{DAMAGED}{text.decode()[:SHOWN_MAX]}"
 
 
 def _some(draws: Stream, groups: Sequence[tuple[Any, ...]]) -> list[Any]:
@@ -132,10 +132,10 @@ class UnusualData:
         self, seed: int, workload: str, requests: Sequence[str], size: int, translate: Translate | None
     ) -> None:
         draws = Streams(seed).stream("data")
-        self._reads, self._translate = READS[workload], translate
-        self._keys = _Code(_some(draws, KEYS), KEY_FORMS)
-        self._values = _values(draws, requests, size)
-        self._factor = draws.choice(FACTORS)
+        self.reads, self._translate = READS[workload], translate
+        self.keys = _Code(_some(draws, KEYS), KEY_FORMS)
+        self.values = _values(draws, requests, size)
+        self.factor = draws.choice(FACTORS)
 
     async def __call__(self, ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]:
         body = {name: self._sent(name, value) for name, value in body.items()}
@@ -146,16 +146,16 @@ class UnusualData:
             return reply
 
     def _sent(self, field: str, data: Any) -> Any:
-        key, value = self._keys.encode, self._values.encode
+        key, value = self.keys.encode, self.values.encode
         match field:
             case "key":
                 return key(data)
-            case "from" | "to" if self._reads == BALANCE:
+            case "from" | "to" if self.reads == BALANCE:
                 return key(data)
-            case "value" | "from" | "to" | "element" | "message" | "msg" if self._reads != BALANCE:
+            case "value" | "from" | "to" | "element" | "message" | "msg" if self.reads != BALANCE:
                 return value(data)
             case "delta":
-                return data * self._factor
+                return data * self.factor
             case "txn":
                 return [[f, key(k), v if f == "r" else value(v)] for f, k, v in data]
             case "keys":
@@ -165,7 +165,7 @@ class UnusualData:
         return data
 
     def _received(self, field: str, data: Any) -> Any:
-        key, value = self._keys.decode, self._values.decode
+        key, value = self.keys.decode, self.values.decode
         match field:
             case "value":
                 return self._read(data)
@@ -180,12 +180,12 @@ class UnusualData:
         return data
 
     def _micro_operation(self, f: str, key: Any, data: Any) -> list[Any]:
-        decode = self._read if f == "r" else self._values.decode
-        return [f, self._keys.decode(key), None if data is None else decode(data)]
+        decode = self._read if f == "r" else self.values.decode
+        return [f, self.keys.decode(key), None if data is None else decode(data)]
 
     def _read(self, data: Any) -> Any:
-        if self._reads == SUM and type(data) is int:
-            return data if data % self._factor else data // self._factor
-        if self._reads == MANY and type(data) is list:
-            return [*map(self._values.decode, data)]
-        return self._values.decode(data) if self._reads == ONE else data
+        if self.reads == SUM and type(data) is int:
+            return data if data % self.factor else data // self.factor
+        if self.reads == MANY and type(data) is list:
+            return [*map(self.values.decode, data)]
+        return self.values.decode(data) if self.reads == ONE else data

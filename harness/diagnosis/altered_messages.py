@@ -1,0 +1,82 @@
+"""Finds the message that a Byzantine node altered, and that is closest to the worst anomaly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from harness.diagnosis import prose, references
+from harness.diagnosis.case import Case
+from harness.diagnosis.event_descriptions import alteration_words, client_words
+from harness.diagnosis.events import Event, at_moment
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.operations import end_time
+from harness.diagnosis.references import Reference
+from harness.storage import run_reader
+from harness.storage.messages_file import ALTERED_FILE, read_messages
+from nemeses.family import HONESTY
+from nodes.alterations import ALTERED
+
+
+class Altered(NamedTuple):
+    """An altered message. ``data`` is as nodes/alterations.py describes it."""
+
+    time: int
+    node: str
+    data: dict[str, Any]
+    reference: Reference
+
+
+def altered_message(case: Case, found: Findings) -> list[Event]:
+    """Return the false reply that the evidence has, the first message with a value that it has, or else the last."""
+    if not any(HONESTY in fault.takes for fault in found.blamed):
+        return []
+    worst = found.incidents[0]
+    before = [one for one in _recorded(case) if one.time <= worst.seen]
+    if not before:
+        return []
+    shown = [one.complete.value for one in worst.operations if one.complete]
+    values = set(_leaves([shown, [event.data for event in worst.events]]))
+    with_value = [one for one in before if "false" in one.data and _is_among(one.data["false"], values)]
+    replies = [one for one in before if _is_cited(one, worst)]
+    chosen = [*replies[-1:], *with_value[:1], before[-1]][0]
+    text = f"{chosen.node} {alteration_words(chosen.data)}"
+    support = [chosen.reference]
+    if others := sum(one.node == chosen.node for one in before if one.time < chosen.time):
+        text += f"; it had altered {prose.count(others, 'message')} before"
+        support.append(Reference(chosen.reference.file))
+    return [at_moment(chosen.time, text, references.joined(support), chosen.node)]
+
+
+def _recorded(case: Case) -> Iterator[Altered]:
+    """Real nodes report these messages in the trace. In simulation, a replay records them."""
+    if case.is_real and case.trace is not None:
+        for event in run_reader.trace(case.trace, frozenset({ALTERED}), frozenset(), []):
+            yield Altered(event.time, event.node, event.data, references.to_events([event])[0])
+    elif case.directory is not None:
+        for line, one in enumerate(read_messages(case.directory, ALTERED_FILE), 1):
+            yield Altered(one.time_ns, one.src, one.body, Reference(ALTERED_FILE, line))
+
+
+def _is_cited(altered: Altered, worst: Incident) -> bool:
+    """Return whether a message is the reply to an operation that the checker cites."""
+    receiver = client_words(str(altered.data.get("to")))
+    cited = [one for one in worst.operations if one.invoke.index == worst.wrong] or worst.operations
+    return any(
+        receiver == f"client {one.invoke.process}" and one.invoke.time <= altered.time <= end_time(one)
+        for one in cited
+    )
+
+
+def _is_among(value: Any, values: set[str]) -> bool:
+    """Every flag is true or false, so it would match by chance."""
+    return not isinstance(value, bool) and prose.compact(value) in values
+
+
+def _leaves(value: Any) -> Iterator[str]:
+    if isinstance(value, list | dict):
+        for part in value.values() if isinstance(value, dict) else value:
+            yield from _leaves(part)
+    else:
+        yield prose.compact(value)

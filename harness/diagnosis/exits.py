@@ -1,0 +1,176 @@
+"""Finds the exit of a real node behind a failure, with the node's own error and the faults that came before."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import takewhile
+from typing import NamedTuple
+
+import msgspec
+
+from checkers.columns import OK
+from checkers.record import TraceEvent
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault, disturbances
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.operations import responding_node
+from harness.diagnosis.roles import ENDS
+from harness.storage.redaction import Redactor
+from splitbrain_io.log_lines import template
+from splitbrain_io.printable import printable
+
+ERROR_MAX = 300
+FAULTS_MAX = 2
+"""how many faults a headline names"""
+ENDING = re.compile(
+    r"(?:node \S+ )?(?:went into the background, and )?exited(?: immediately| before it had started)?"
+    r"(?: with status (?P<status>-?\d+))?(?:: |; last line on stderr: |; nothing on stderr|$)"
+)
+"""what the harness writes before a node's last words (harness/live/cluster.py and members/startup.py)"""
+FIELDS = ("msg", "message", "error", "err")
+"""the fields of a JSON log line that describe an error"""
+NOUNS = {
+    "kill": "a kill{of}",
+    "pause": "a pause{of}",
+    "restart": "a restart{of}",
+    "partition": "a partition",
+    "power-loss": "a power loss{on}",
+    "upgrade": "a change of version{on}",
+    "membership": "a change of membership",
+}
+
+
+class Exit(NamedTuple):
+    """A node stopped by itself. ``error`` is what it said; empty if it said nothing."""
+
+    event: TraceEvent
+    error: str
+    status: str
+    ended: TraceEvent | None
+    """if the node failed to start: the end of its previous life"""
+    faults: list[Fault] = []  # noqa: RUF012 (never changed)
+    """those that were active, or else the last one before; they need not be the cause"""
+
+    @property
+    def subject(self) -> str:
+        return f"{self.event.node} {'crashed' if self.ended is None else 'could not start'}"
+
+    @property
+    def clause(self) -> str:
+        """Return a text such as ``n0 could not start: bad checksum``."""
+        if self.error:
+            return f"{self.subject}: {self.error}"
+        status = f" with status {self.status}" if self.status else ""
+        return f"{self.subject}: it exited{status}, and logged no error"
+
+    @property
+    def circumstances(self) -> str:
+        """A node starts when a fault ends, so a failed start comes after it."""
+        during = self.event.time if self.ended is None else None
+        return circumstances(self.faults, during, self.event.node)
+
+
+def circumstances(faults: Sequence[Fault], time: int | None, node: str = "") -> str:
+    """Name faults, as in ``after a kill of n1 and during a partition``. ``node`` needs no mention as their target."""
+    named: dict[str, list[str]] = {"after": [], "during": []}
+    for fault in sorted(faults, key=lambda one: one.start or 0):
+        is_active = time is not None and fault.active(time, time)
+        named["during" if is_active else "after"].append(_noun(fault, node))
+    return " and ".join(
+        f"{word} {' and '.join(dict.fromkeys(nouns))}" for word, nouns in named.items() if nouns
+    )
+
+
+def _noun(fault: Fault, node: str) -> str:
+    targets = "" if fault.targets == [node] else prose.listing(fault.targets, 3)
+    on, of = (f" on {targets}", f" of {targets}") if targets else ("", "")
+    if fault.family in NOUNS:
+        return NOUNS[fault.family].format(on=on, of=of)
+    shape = fault.detail.get("shape")
+    article = "an" if fault.family.startswith(tuple("aeiou")) else "a"
+    return f"{article} {fault.family} fault{f' ({shape})' if shape else ''}{on}"
+
+
+def quoted(text: str, case: Case) -> str:
+    """Make a node's words fit for a summary that others read. Of a JSON line, keep only the description."""
+    with suppress(msgspec.MsgspecError, RecursionError):
+        fields = msgspec.json.decode(text.encode(errors="replace"), type=dict[str, object])
+        text = ": ".join(str(fields[name]) for name in FIELDS if fields.get(name)) or text
+    redactor = Redactor([case.directory] if case.directory else [], public=case.nodes)
+    text = printable(" ".join(redactor.text(text).split()))
+    half = ERROR_MAX // 2  # a line begins with its time and origin, and ends with the innermost error
+    return text if len(text) <= ERROR_MAX else f"{text[:half]} \u2026 {text[-half:]}"
+
+
+def exit_at(case: Case, event: TraceEvent, events: Sequence[TraceEvent]) -> Exit:
+    """Read a ``panic`` event. ``events`` have the starts and ends of the nodes."""
+    why = str(event.data.get("why") or "")
+    ending = ENDING.match(why)
+    earlier = [one for one in _life(events, event.node) if one.index < event.index]
+    ended = earlier[-1] if earlier and earlier[-1].kind in ENDS else None
+    if ended is not None and _has_served(case, event.node, ended.time, event.time):
+        ended = None  # some nodes do not report their starts
+    error = quoted(why[ending.end() :] if ending else why, case)
+    return Exit(event, error, (ending and ending["status"]) or "", ended)
+
+
+def _life(events: Sequence[TraceEvent], node: str) -> list[TraceEvent]:
+    return [one for one in events if one.node == node and one.kind in ("started", *ENDS) and one.index >= 0]
+
+
+def _has_served(case: Case, node: str, since: int, until: int) -> bool:
+    history = case.history
+    served = case.operations.completed((history.type == OK) & (history.time > since) & (history.time < until))
+    return any(responding_node(one) == node and one.invoke.time > since for one in served)
+
+
+def exit_behind(
+    case: Case, incidents: Sequence[Incident], events: Sequence[TraceEvent], faults: Sequence[Fault]
+) -> Exit | None:
+    """Return the first exit that a checker cites, or after which a node stayed down; None if service was not lost."""
+    lost = [one for one in incidents if one.is_of_service]
+    if not (case.is_real and lost):
+        return None
+    cited = {event.index for one in lost for event in one.events}
+    suspects = {one.facts.node for one in lost}
+    found = []
+    for node in dict.fromkeys(event.node for event in events if event.kind == "panic"):
+        life = _life(events, node)
+        blamed = [one for one in life if one.kind == "panic" and one.index in cited]
+        is_suspect = node in suspects or "" in suspects
+        stayed_down = life[-1:] if life[-1].kind == "panic" and is_suspect else []
+        for last in (blamed or stayed_down)[-1:]:
+            first = _first_alike(case, life[: life.index(last) + 1])
+            if blamed or first.time <= max(one.seen for one in lost):
+                found.append(first)
+    if not found:
+        return None
+    # The node that the worst of these anomalies is about comes first.
+    first = min(found, key=lambda event: (event.node != lost[0].facts.node, event.time))
+    exited = exit_at(case, first, events)
+    return exited._replace(faults=_faults_before(case, exited, faults))
+
+
+def _first_alike(case: Case, life: Sequence[TraceEvent]) -> TraceEvent:
+    """Return the first of the exits with the same words at the end of ``life``, between which nothing was served."""
+    last = life[-1]
+
+    def is_alike(event: TraceEvent) -> bool:
+        words = [template(str(one.data.get("why")).encode(errors="replace")) for one in (event, last)]
+        return words[0] == words[1] and not _has_served(case, last.node, event.time, last.time)
+
+    return [*takewhile(is_alike, (one for one in reversed(life) if one.kind == "panic"))][-1]
+
+
+def _faults_before(case: Case, exited: Exit, faults: Sequence[Fault]) -> list[Fault]:
+    event = exited.event
+    implicated = None if case.experiments is None else case.experiments.remaining
+    before = [one for one in disturbances(faults) if one.active(0, event.time)]
+    before = [one for one in before if implicated is None or one.type in implicated]
+    active = [one for one in before if one.active((exited.ended or event).time, event.time)]
+    own = [one for one in active if event.node in one.targets]
+    latest = sorted(before, key=lambda one: one.gap(event.time))[:1]
+    return (own or active)[-FAULTS_MAX:] or latest

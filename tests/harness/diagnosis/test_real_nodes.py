@@ -1,0 +1,66 @@
+"""A real system's summary opens with what happened to the node, and has the kills that were Splitbrain's own."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from checkers.result import Anomaly
+from harness.diagnosis.brief import opening_of
+from tests.harness.diagnosis.real_runs import ERROR, dead_node, power_loss, write_real
+from tests.harness.diagnosis.runs import MS, Run, S, assert_supported, invalid, story
+from tests.text import mentions
+
+
+@pytest.mark.parametrize(
+    "why",
+    [
+        f"exited with status 1: {ERROR}",
+        f"node n0 exited immediately with status 1; last line on stderr: {ERROR}",
+        "exited with status 1: " + json.dumps({"level": "fatal", "ts": 5, "msg": "open", "error": ERROR}),
+    ],
+)
+def test_a_failed_start_leads_with_the_fault_and_the_error(tmp_path, why):
+    told = assert_supported(dead_node(tmp_path, why))
+    assert told.title.startswith("After a power loss")
+    assert mentions(told.title, "n0 could not start", ERROR)
+    assert not mentions(told.title, "stderr")
+    assert not mentions(told.title, "fatal")
+    assert opening_of(tmp_path) == told.title
+    assert mentions(told.effect, "to n0", "failing")
+    assert told.also == []  # two checkers saw it
+
+
+def test_a_node_that_served_again_has_crashed(tmp_path):
+    run = Run()
+    power_loss(run)
+    run.does(3 * S, 3 * S + MS, "n0", "read", None, 1)
+    run.fault(1, 4 * S, "start", "pause", targets=["n1"], takes=["execution"])
+    exited = run.event(5 * S, "n0", "panic", why="exited with status 134")
+    run.fault(1, 6 * S, "stop", "pause", targets=["n1"])
+    write_real(run, tmp_path, invalid("startup", Anomaly("panic", [], [exited], data={"node": "n0"})))
+    title = assert_supported(tmp_path).title
+    assert mentions(title, "During a pause", "n1", "n0 crashed", "134")
+    assert not mentions(title, "power")
+
+
+def test_a_secret_in_the_error_is_not_quoted(tmp_path, monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "hunter2-hunter2")
+    dead_node(tmp_path, "exited with status 1: cannot log in with hunter2-hunter2")
+    assert "hunter2" not in "".join(assert_supported(tmp_path).lines())
+
+
+def test_a_wrong_result_leads_and_the_kill_for_a_repair_is_an_event(tmp_path):
+    run = Run()
+    sent = run.does(S // 2, S // 2 + MS, "n0", "enqueue", 7)
+    run.fault(0, S, "start", "disk", targets=["n0"], detail={"shape": "full"})
+    run.fault(0, 2 * S, "stop", "disk", targets=["n0"], evidence={"bit": True})
+    run.event(2 * S + MS, "n0", "killed", repair="restart-after-disk-error")
+    run.event(3 * S, "n0", "started")
+    taken = run.does(4 * S, 4 * S + MS, "n0", "dequeue", None)
+    write_real(run, tmp_path, invalid("mine", Anomaly("lost", [*sent, *taken])))
+    told = assert_supported(tmp_path)
+    assert mentions(told.title, "disk fault (full) on n0")
+    assert mentions(story(told), "Splitbrain killed n0", "3.000", "returned nothing")
+    assert opening_of(tmp_path) == ""
