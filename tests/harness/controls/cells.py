@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -13,6 +13,8 @@ from typing import Any, NamedTuple
 
 from checkers import history
 from checkers.faults import faults
+import yaml
+
 from tests.harness.controls.compare import Claim, Result, compare
 from tests.harness.controls.mechanisms import (
     CLOCK,
@@ -74,10 +76,11 @@ class FaultCell:
             return "Go"
         return ""
 
-    def run(self, splitbrain: Path, directory: Path, seed: int) -> Outcome:
+    def run(self, splitbrain: Path, directory: Path, seed: int, options: Mapping[str, str]) -> Outcome:
         schedule = directory / "schedule.yaml"
         schedule.write_text(json.dumps({"format": 1, "faults": [self._fault(splitbrain)]}))
         command = [str(splitbrain), "test", *self._flags(), f"--schedule={schedule}", f"--seed={seed}"]
+        command += (f"--option={name}={value}" for name, value in options.items())
         code, last_line = _execute(command, directory, cwd=directory)
         run = directory / "store" / "latest"
         if code == REJECTED and not run.exists():
@@ -142,9 +145,16 @@ class PairCell:
     def name(self) -> str:
         return f"{self.server.name}/{self.environment}/pair"
 
-    def run(self, splitbrain: Path, directory: Path, _seed: int) -> Outcome:
+    def run(self, splitbrain: Path, directory: Path, _seed: int, options: Mapping[str, str]) -> Outcome:
         """The campaign chooses its own seeds."""
-        command = [str(splitbrain), "run", f"examples/controls/{self.server.name}.yaml"]
+        campaign = ROOT / "examples" / "controls" / f"{self.server.name}.yaml"
+        if options:
+            fields = yaml.safe_load(campaign.read_bytes())
+            for defaults in (group["defaults"] for group in fields["runs"]):
+                defaults["options"] = {**defaults["options"], **options}
+            campaign = directory / campaign.name
+            campaign.write_text(json.dumps(fields))
+        command = [str(splitbrain), "run", str(campaign)]
         code, last_line = _execute(command, directory, cwd=ROOT)
         result = {0: Result.CAUGHT, 1: Result.DISAGREES}.get(code, Result.UNPROVEN)
         return Outcome(result, last_line)

@@ -1,6 +1,7 @@
 """Injects each kind of fault into real servers, and compares Splitbrain's claim with what the server itself shows.
 
     python -m tests.harness.controls.table [REGEX] [--splitbrain PATH] [--at-once N] [--keep DIR] [--write]
+                                           [--traced]
 
 A cell is named server/environment/mechanism. The last "mechanism", pair, runs the server's campaign from
 examples/controls. The exit code is 1 if a cell disagrees or proves nothing. All cells together need root, FUSE,
@@ -20,7 +21,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.harness.controls import manual
+from tests.harness.controls import manual, traced
 from tests.harness.controls.cells import CELLS, Cell, FaultCell, Outcome, PairCell
 from tests.harness.controls.compare import Result
 from tests.harness.controls.mechanisms import MECHANISMS
@@ -34,7 +35,14 @@ def _attempt(cell: Cell, seed: int, options: argparse.Namespace) -> Outcome:
     with tempfile.TemporaryDirectory(prefix="controls-") as temporary:
         directory = Path(temporary)
         directory.chmod(0o755)
-        outcome = cell.run(options.splitbrain, directory, seed)
+        plan = directory / "breakpoints"
+        if options.traced:
+            traced.prepare(cell.server, plan)
+        outcome = cell.run(
+            options.splitbrain, directory, seed, {plan.name: str(plan)} if options.traced else {}
+        )
+        if options.traced and outcome.result is not Result.OUT_OF_REACH and (lack := traced.lack(plan)):
+            outcome = Outcome(Result.UNPROVEN, f"{lack}; {outcome.detail}")
         if options.keep:
             kept = options.keep / cell.name.replace("/", "_")
             shutil.rmtree(kept, ignore_errors=True)
@@ -74,8 +82,15 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--at-once", metavar="N", type=int, default=2 * len(os.sched_getaffinity(0)))
     parser.add_argument("--keep", metavar="DIR", type=Path, help="keep each cell's output and runs there")
     parser.add_argument("--write", action="store_true", help="put the table into docs/systems.md")
+    parser.add_argument(
+        "--traced",
+        action="store_true",
+        help="run the cells of local processes with breakpoints, as a gate does",
+    )
     options = parser.parse_args()
     options.cells = [cell for cell in CELLS if options.regex.search(cell.name)]
+    if options.traced:
+        options.cells = [cell for cell in options.cells if cell.environment == "process"]
     if not options.cells:
         parser.error(f"no cell matches; their names are like {CELLS[0].name}")
     if options.write and len(options.cells) < len(CELLS):
