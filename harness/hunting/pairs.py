@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.hunting.first_pass import CALM_MS, CRASH_MS, OTHER_MS, RUN_MS, paced, recovery_ms
+from harness.hunting.bare_quorums import CROWD
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, OTHER_MS, RATE, RUN_MS, paced, recovery_ms
 from harness.hunting.first_runs import telling
 from harness.hunting.generate_long_run import enqueuing
 from harness.hunting.recipe import Draft
@@ -30,8 +31,8 @@ RECIPE = "pairs"
 SETS = ("time_limit",)
 DELAYS_MS = (0, 0, 30, 300)
 """how long after its moment the second fault comes"""
-RETURNS_ONE_IN = 4
-"""Of so many new leaders that crash, one returns by the clock. The others stay down until a successor has served."""
+CROWDED_ONE_IN = 4
+"""The first of so many runs has a crowd at the full rate. At a low rate, a deposed leader has hardly any requests."""
 
 Aimed = tuple[str, str]
 """a fault variant and its target"""
@@ -108,6 +109,8 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
         return None
     spec = replace(space.base, seed=draft.streams.seed, workload=draws.choice(telling(space.workloads)))
     spec = paced(space, space.unless_stated(spec, nodes=node_count(space)), draws)
+    if has_elections(space) and not spec.drivers and draft.hunt.runs[RECIPE] % CROWDED_ONE_IN == 0:
+        spec = space.unless_stated(spec, rate=RATE, concurrency=CROWD)
     failover_ms = outlasting_ms(recovery_ms(spec)) if spec.nodes > 1 else OTHER_MS
     tries = draft.hunt.pairs.copy()
     turns = cycle(draws.shuffle(possible))
@@ -115,8 +118,11 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     end_ms = 0
     while end_ms + 2 * failover_ms < RUN_MS or not faults:
         pair = _least_tried(space, next(turns), tries)
+        first, second = _faults(pair, end_ms + CALM_MS, failover_ms, draws)
+        if _may_stay_down(space, pair) and tries[pair.name] % 2 == 0:
+            second = _staying_down(second, first, at_once=not tries[pair.name])
         tries[pair.name] += 1
-        faults += _faults(space, pair, end_ms + CALM_MS, failover_ms, draws)
+        faults += first, second
         end_ms = max(fault.end_ms for fault in faults)
     # A moment that never comes does not waste the run.
     options = {**spec.options, "checker": {"any_fault": True, **spec.options.get("checker", {})}}
@@ -143,9 +149,7 @@ def _least_tried(space: SearchSpace, moment: Moment, tries: Counter[tuple[str, .
     return min(ordered, key=lambda pair: tries[pair.name])
 
 
-def _faults(
-    space: SearchSpace, pair: Pair, start_ms: int, failover_ms: int, draws: Stream
-) -> Iterator[Fault]:
+def _faults(pair: Pair, start_ms: int, failover_ms: int, draws: Stream) -> Iterator[Fault]:
     # The first fault ends before the second one, or outlasts it.
     stop_ms = start_ms + failover_ms + draws.choice((0, OTHER_MS))
     yield replace(_fault(pair.first, pair.role.target(draws), start_ms, stop_ms), when_ready=True)
@@ -155,12 +159,25 @@ def _faults(
     # A node catches up once the first fault has healed.
     from_ms = stop_ms if trigger.where == RENAME else start_ms
     variant, target = pair.second
-    second = replace(_fault(variant, target, from_ms, from_ms + failover_ms), trigger=trigger)
-    hits_new_leader = pair.trigger == ELECTION.trigger and target == LEADER.name
-    if hits_new_leader and space.may_fail(node_count(space)) and draws.below(RETURNS_ONE_IN):
-        # The leader's return would repair what keeps the others from serving. They include the first fault's node.
-        second = replace(second, stop_ms=stop_ms + CRASH_MS, until_write=True)
-    yield second
+    yield replace(_fault(variant, target, from_ms, from_ms + failover_ms), trigger=trigger)
+
+
+def _may_stay_down(space: SearchSpace, pair: Pair) -> bool:
+    """Return whether the second fault crashes a new leader, without which the others have to serve."""
+    _, target = pair.second
+    return (
+        pair.trigger == ELECTION.trigger and target == LEADER.name and space.may_fail(node_count(space)) > 0
+    )
+
+
+def _staying_down(crash: Fault, first: Fault, *, at_once: bool) -> Fault:
+    """Let a new leader's crash last until the ``first`` fault has healed, and the other nodes have served.
+
+    Its return would repair whatever keeps them from serving.
+    """
+    assert crash.trigger is not None
+    trigger = replace(crash.trigger, delay_ms=0) if at_once else crash.trigger
+    return replace(crash, stop_ms=first.stop_ms + CRASH_MS, until_write=True, trigger=trigger)
 
 
 def _fault(variant: str, target: Target, start_ms: int, stop_ms: int) -> Fault:

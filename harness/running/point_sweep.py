@@ -184,14 +184,19 @@ class Sweep:
         point = self._point(arrival)
         self._arrivals[arrival.node, point] += 1
         nth = self._arrivals[arrival.node, point]
-        if nth < self._nth and self._tally.crashes(point, self._how):
+        if nth < self._nth and self._tally.crashes(point, self._how) and self._rank(point):
             return "pass"
         self._wanted_ms = since_ms
         return "hold"
 
     def _rank(self, point: Point) -> int:
-        """Return how often a point counts as tried. Log lines are many, so they get a third as many tries."""
+        """Return how often a point counts as tried. Log lines are many, so they get a third as many tries.
+
+        A point after a rename gets twice as many: the new file is in place, and the others do not yet agree with it.
+        """
         tries = self._tally.crashes(point, self._how)
+        if point[1].startswith("after rename "):
+            return tries // 2
         return 3 * tries + 2 if _is_log(point) else tries
 
     def _target(self, held: Arrival) -> Target:

@@ -122,9 +122,13 @@ def test_pairs_begin_during_the_first_pass_if_that_can_spare_the_time(space_of):
 @pytest.mark.parametrize(("may_lose", "stays_down"), [(1, {True, False}), (0, {False})])
 def test_a_new_leader_can_stay_down_if_the_others_should_serve(space_of, may_lose, stays_down):
     draft = Draft(replace(space_of(LEADS), may_lose=may_lose), Streams(1), None)
-    faults = [f for seed in range(20) for f in pairs.paired_run(draft, Streams(seed).stream("test")).faults]
-    assert {fault.until_write for fault in faults if fault.trigger and fault.target == "leader"} == stays_down
-    assert all(fault.trigger.kind == "role" for fault in faults if fault.until_write)
+    faults = []
+    for seed in range(20):
+        spec = pairs.paired_run(draft, Streams(seed).stream("test"))
+        draft.hunt.pairs.update(pairs.planned_in(draft.space, spec))
+        faults += [fault for fault in spec.faults if fault.trigger and fault.trigger.kind == "role"]
+    assert {fault.until_write for fault in faults if fault.target == "leader"} == stays_down
+    assert faults[0].until_write == bool(may_lose)
 
 
 @pytest.mark.parametrize(
