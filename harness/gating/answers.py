@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import linecache
-import re
 import time
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -18,17 +16,10 @@ import msgspec
 from checkers.result import Verdict
 from harness.campaigns.dask_copies import Copies, CopyPool
 from harness.campaigns.worker_pool import LocalPool
-from harness.diagnosis import prose
-from harness.diagnosis.case import of_run
-from harness.diagnosis.findings import findings, of_smallest
-from harness.diagnosis.headline import Headline
-from harness.diagnosis.headline import headline as diagnosed
-from harness.errors import UsageError
 from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
-from harness.storage import run_reader
 
 SOURCE_LINES_MAX = 20
 
@@ -209,29 +200,3 @@ def one_per_cause(findings: Sequence[Finding]) -> list[Finding]:
         anomalies = list(dict.fromkeys(sign for one in (first, *some) for sign in one.anomalies))
         merged.append(msgspec.structs.replace(first, related_keys=related, anomalies=anomalies))
     return merged
-
-
-SYMPTOM_MAX = 600
-
-
-def headline(run: Path) -> list[str]:
-    """Return the guarantee that a stored run has violated, and how, for the details of a finding."""
-    if (found := _diagnosis(run)) is None:
-        return []
-    return [f"Guarantee: {found.promise}", found.title] if found.promise else [found.title]
-
-
-def symptom(run: Path) -> str:
-    """Return the worst anomaly of a stored run as a sentence; empty if it has none."""
-    found = _diagnosis(run)
-    title = found.title if found else ""
-    if len(title) > SYMPTOM_MAX:  # long data is in parentheses at the end
-        title = re.sub(r" \([^)]*\)?\.$", ".", title)
-    return prose.cut(title, SYMPTOM_MAX)
-
-
-def _diagnosis(run: Path) -> Headline | None:
-    with suppress(UsageError, OSError, msgspec.MsgspecError):
-        case = of_run(run_reader.read(run))
-        return diagnosed(*(of_smallest(case) or (case, findings(case, []))))
-    return None

@@ -28,7 +28,7 @@ SUBJECT = "{subject}"
 
 def described(sign: str) -> str:
     """Return words for ``checker:anomaly``, if no run can be read."""
-    return declared.of_signature(sign).meaning or sign.replace(":", " ").replace("-", " ")
+    return declared.of_signature(sign).meaning or sign.replace(":", " ").replace("-", " ") or "a run failed"
 
 
 def finding_of_run(run: Path, sign: str, text: str, why: str = "") -> Finding:
@@ -37,7 +37,7 @@ def finding_of_run(run: Path, sign: str, text: str, why: str = "") -> Finding:
     diagnosis = _diagnosis(run, sign)
     if diagnosis is None:
         finding.text = text.replace(SUBJECT, described(sign))
-        finding.symptom = why and prose.sentence(prose.cut(Redactor([run]).text(why), QUOTING_MAX))
+        finding.symptom = prose.sentence(prose.cut(Redactor([run]).text(why or described(sign)), QUOTING_MAX))
         return finding
     case, found, told = diagnosis
     safe = Redactor([run], public=case.nodes).text if case.is_real else str

@@ -11,7 +11,7 @@ from checkers.declarations import Severity
 from harness.campaigns.shared_machine import WHOLE
 from harness.diagnosis import declared
 from harness.gating.acceptance import OF_THE_BASE
-from harness.gating.answers import Answer, Finding, headline, symptom
+from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import (
     ALONE,
     BASE,
@@ -25,6 +25,7 @@ from harness.gating.attribution import (
     Outcome,
     Round,
 )
+from harness.gating.failed_runs import SUBJECT, finding_of_run
 from harness.gating.real.changed_files import IGNORED_FILE
 from harness.gating.real.rare_failures import FrequencySearch
 from harness.gating.real.repetition_queue import Place, RepetitionQueue, Urgency
@@ -47,12 +48,12 @@ REMEDY = (
     "cannot affect the system."
 )
 TEXTS = {
-    "new": "New failure: {}.",
-    "old": "The base has this failure too, so it does not stop the change: {}.",
-    "starved": "A run that lacked CPU time failed, but none of its repetitions did: {}.",
-    "undecided": "This failure may be new: {}.",
+    "new": f"New failure: {SUBJECT}.",
+    "old": "The base has this failure too, so it does not stop the change.",
+    "starved": "That run lacked CPU time, and none of its repetitions failed.",
+    "undecided": "This failure may be new.",
 }
-OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop the change: {}."
+OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop the change."
 
 
 class Attribution(Experiment):
@@ -228,8 +229,7 @@ class Attribution(Experiment):
                 Limitation(Kind.BUSY_MACHINE, "a run that lacked CPU time failed", LESS_LOAD)
             )
         if still_open := [case for case in cases if self.is_open(case)]:
-            signs = list(dict.fromkeys(case.failure.sign for case in still_open))
-            subject = f"a run failed with {listing(signs)}, which could not be attributed to either version"
+            subject = "a failure could not be attributed to either version"
             if all(map(self._may_accept, still_open)):
                 answer.limitations.append(Limitation(Kind.UNATTRIBUTED, subject))
             else:
@@ -238,11 +238,11 @@ class Attribution(Experiment):
     def _finding(self, case: Case) -> Finding:
         origin = self.origin(case)
         if origin in ("new", "mixed"):
-            return finding_of(case, TEXTS["new"].format(case.failure.sign))
-        finding = finding_of(case, TEXTS[origin].format(case.failure.sign))
-        finding.level = "warning"
+            return finding_of(case, TEXTS["new"])
+        finding = finding_of(case, TEXTS[origin])
+        finding.level, finding.is_undecided = "warning", self.is_open(case)
         if origin == "old" and not case.total.failed[BASE]:  # the count of repetitions does not show it
-            finding.text = OLD_ELSEWHERE.format(case.failure.sign)
+            finding.text = OLD_ELSEWHERE
         if origin == "old" and self._unrepeated:
             runs = count(self._unrepeated, "further run")
             finding.details.append(f"The budget ended before {runs} with an old failure could be repeated.")
@@ -253,24 +253,19 @@ class Attribution(Experiment):
 
     def _why_undecided(self, case: Case) -> str:
         if not self.base_has(case.failure) and self.has_base:
-            return f"This failure is too rare to tell whether it is new: {case.failure}."
+            return "This failure is too rare to tell whether it is new."
         if not (self.shared and self.base_has(case.failure)):
-            return f"The base fails without faults, so it cannot show whether this is new: {case.failure}."
+            return "The base fails without faults, so it cannot show whether this failure is new."
         return (
             f"Both versions have this failure, but the base did not run with its own "
-            f"{listing(self.shared, NAMES_MAX)}: {case.failure}. {REMEDY}"
+            f"{listing(self.shared, NAMES_MAX)}. {REMEDY}"
         )
 
 
 def finding_of(case: Case, text: str, key: str = "") -> Finding:
-    run = case.run
-    details = headline(run.directory) or [run.why]
-    evidence = [case.evidence] if case.total.rounds else []
-    return Finding(
-        text=text,
-        key=key,
-        symptom=symptom(run.directory),
-        proof="".join(evidence),
-        details=[*details, *evidence],
-        run=str(run.directory),
-    )
+    finding = finding_of_run(case.run.directory, case.failure.sign, text, case.run.why)
+    finding.key = key
+    if case.total.rounds:
+        finding.proof = case.evidence
+        finding.details.append(case.evidence)
+    return finding

@@ -127,7 +127,7 @@ def test_attribution(base, change, verdict, if_accepted):
 def test_an_old_failure_hides_no_new_one():
     [finding] = attributed(bench_of(failing(base="S", change="B")), STALE, LOST).findings
     assert finding.stops
-    assert LOST in finding.text
+    assert finding.anomalies == [LOST]
     bench = bench_of(failing(base="LLLLLL.", change="L"))
     assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
 

@@ -22,7 +22,8 @@ BRIEF = ("--workload=echo", "--nodes=1", "--time-limit=0.5", "--recovery-s=0.2",
 
 def assert_stopped(project, called):
     assert called.code == 1, called
-    assert mentions(project.result("summary.md"), "New failure", "echo")
+    assert mentions(project.result("summary.md"), "New failure")
+    assert mentions(project.result("junit.xml"), "echo")
 
 
 def test_a_bug_in_a_program_is_stopped(project, call):
