@@ -14,7 +14,7 @@ from harness.gating.answers import Finding
 from harness.gating.real.bench import Bench
 from harness.gating.real.runs import Run, plain_run
 from harness.gating.real.sync_counts import FOLLOWERS, Pair, Step, counted, missing_syncs, operations_of
-from harness.hunting.first_pass import CALM_MS, CRASH_MS
+from harness.hunting.first_pass import CALM_MS, CRASH_MS, recovery_ms
 from harness.hunting.space import SearchSpace, runnable
 from harness.live.faults.file_log import START
 from harness.live.third_party import points
@@ -113,21 +113,20 @@ class SyncComparison:
 
 def compared_run(space: SearchSpace, seed: int) -> RunSpec:
     """Return a run that records its file operations, with a graceful restart and a kill of all nodes."""
-    faults = []
-    start_ms = PHASE_MS
-    for family in RESTARTS:
-        if space.has(f"{family}:all"):
-            faults.append(_outage(family, start_ms))
-            start_ms += PHASE_MS
-    spec = _run(space, seed, faults, max(start_ms, 2 * PHASE_MS))
+    phase_ms = _phase_ms(space)
+    if "time_limit" in space.stated:
+        phase_ms = min(phase_ms, round(1000 * space.base.time_limit) // (len(RESTARTS) + 1))
+    families = [family for family in RESTARTS if space.has(f"{family}:all") and phase_ms >= CALM_MS]
+    faults = [_outage(family, number * phase_ms) for number, family in enumerate(families, 1)]
+    spec = _run(space, seed, faults, max(1, (len(RESTARTS) + 1) * phase_ms))
     return replace(spec, options={**spec.options, TRACE_WRITES.name: True})
 
 
 def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -> RunSpec:
     """Return a run that cuts the power at each point in turn. A recovery is that from a loss on all nodes."""
-    faults = []
+    faults, phase_ms = [], _phase_ms(space)
     for number in range(AIMS):
-        start_ms = CALM_MS + number * (PHASE_MS + CALM_MS)
+        start_ms = CALM_MS + number * (phase_ms + CALM_MS)
         parameters: dict[str, int | str] = {
             "point": aims[number % len(aims)],
             "during": during,
@@ -141,7 +140,7 @@ def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -
         faults.append(
             Fault(
                 start_ms=start_ms,
-                stop_ms=start_ms + PHASE_MS,
+                stop_ms=start_ms + phase_ms,
                 family="step",
                 shape=CRASH_AT,
                 target="all",
@@ -150,6 +149,11 @@ def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -
             )
         )
     return _run(space, seed, faults, faults[-1].stop_ms + CALM_MS)
+
+
+def _phase_ms(space: SearchSpace) -> int:
+    """Return the time from one outage to the next. A cluster needs a part of it to serve again."""
+    return PHASE_MS + (recovery_ms(space.base) if space.base.nodes > 1 else 0)
 
 
 def _outage(family: str, start_ms: int) -> Fault:

@@ -209,6 +209,22 @@ def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
     assert section.word == word
 
 
+@pytest.mark.parametrize(
+    ("fields", "stated", "faults", "time_limit"),
+    [
+        ({"nodes": 1}, set(), ["restart", "kill"], 7.5),
+        ({"nodes": 3, "recovery_s": 2}, set(), ["restart", "kill"], 13.5),
+        ({"nodes": 1, "time_limit": 60}, {"time_limit"}, ["restart", "kill"], 7.5),
+        ({"nodes": 1, "time_limit": 0.6}, {"time_limit"}, [], 0.6),
+    ],
+)
+def test_a_compared_run_fits_the_cluster_and_the_users_limit(fields, stated, faults, time_limit):
+    base = RunSpec(bin="/bin/true", env="process", **fields)
+    space = SearchSpace(base, ["g-set"], {"kill": ["kill:all"], "restart": ["restart:all"]}, stated=stated)
+    spec = syncs.compared_run(space, 1)
+    assert ([fault.family for fault in spec.faults], spec.time_limit) == (faults, time_limit)
+
+
 @pytest.mark.nightly
 @pytest.mark.needs("git", "seccomp", "fuse")
 @pytest.mark.parametrize(
