@@ -11,10 +11,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from checkers import history
-from checkers.faults import faults
 import yaml
 
+from checkers import history
+from checkers.faults import faults
 from tests.harness.controls.compare import Claim, Result, compare
 from tests.harness.controls.mechanisms import (
     CLOCK,
