@@ -163,7 +163,11 @@ class FailoverTrial:
         caller = partial(phases.caller_of(planned, cluster), cluster)
         setup_call = phases.setup_caller(planned, cluster, cluster)
         await requests.set_up(
-            planned.workload, cluster, setup_call, absent=set(cluster.nodes) - set(planned.served)
+            planned.workload,
+            cluster,
+            setup_call,
+            absent=set(cluster.nodes) - set(planned.served),
+            follows_leader=planned.sut.is_probed,
         )
         functions = Functions(planned, cluster, self._service)
         await functions.set_up()

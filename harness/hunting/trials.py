@@ -43,6 +43,7 @@ from harness.planning.spec import SECOND, RunSpec
 from harness.planning.versions import is_stack
 from harness.running import phases
 from harness.running.checking import judge
+from harness.running.client_mistakes import never_served, text_for_integer
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch
@@ -121,7 +122,7 @@ def try_on_one_cluster(
             on_step(f"trying {workload} without faults")
             recorder = Recorder(None, unbuffered=False)
             files = _data_files(base, Path(folder))
-            reason, results = await _outcome(planned, cluster, recorder)
+            reason, results = await outcome(planned, cluster, recorder)
             if not reason:
                 trials.wrote_files |= _data_files(base, Path(folder)) != files
                 if merge(results) == "invalid":
@@ -236,7 +237,7 @@ async def contained(work: Coroutine[Any, Any, None], cluster: LiveCluster) -> No
     await either(work, cluster.failed)
 
 
-async def _outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> tuple[str, list[Result]]:
+async def outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> tuple[str, list[Result]]:
     """Run a workload on a cluster that has started. Return why it cannot be used ("" if it can), and the results."""
     guard = Watch(recorder, [])
     await cluster.serve(planned.workload.name)
@@ -252,10 +253,14 @@ async def _outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> t
 
 
 def _reason_against(planned: Plan, history: list[Op], results: list[Result]) -> str:
+    if planned.sut.is_probed and merge(results) != "valid" and (mistake := text_for_integer(history)):
+        return mistake
     unreadable = [result for result in results if result.reason == UNREADABLE]
     is_idle = planned.sut.is_application and not planned.spec.drivers
     if not unreadable and (is_idle or any(op.type == "ok" for op in history)):
         return ""
     if planned.spec.workload == drivers.NAME and not planned.spec.drivers:  # it has only checks
         return ""
+    if not unreadable and (unserved := never_served(history)):
+        return unserved
     return why(unreadable or results, merge(unreadable or results)) or "no request succeeded"

@@ -196,7 +196,7 @@ def default_workload(sut: SystemUnderTest) -> str:
         return sut.workloads[0]
     if sut.requests == {"add", "read"}:
         return "g-set"
-    if not is_weak(sut):
+    if not is_weak(sut) and (not sut.requests or sut.requests >= {"read", "write"}):
         return "register"
     return next((name for name in fitting_workloads(sut) if is_claimed(sut, name)), "register")
 

@@ -153,7 +153,13 @@ class _Run:
         call = setup_caller(planned, cluster, self._attempts)
         try:
             await requests.set_up(
-                self._workload, cluster, call, set_up_s(planned), planned.spec.nodes, unserved
+                self._workload,
+                cluster,
+                call,
+                set_up_s(planned),
+                planned.spec.nodes,
+                unserved,
+                follows_leader=planned.sut.is_probed,
             )
         except UsageError:
             if cluster.has_failed:

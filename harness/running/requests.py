@@ -103,44 +103,59 @@ async def set_up(
     patience_s: float = SET_UP_S,
     size: int | None = None,
     absent: Collection[str] = (),
+    *,
+    follows_leader: bool = False,
 ) -> None:
     """Send the workload's setup requests, retrying each for up to ``patience_s``.
 
-    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes get no requests. Raises UsageError
-    if a node rejects a request or never answers.
+    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes get no requests. If a node keeps
+    rejecting a request as a follower would, the other nodes get it; at once, if the run's client ``follows_leader``.
+    Raises UsageError if all reject it, or if a node never answers.
     """
     nodes = tuple(node for node in cluster.nodes[:size] if node not in absent)
     for node, body in workload.setup(nodes) if workload.setup is not None else ():
         deadline = cluster.now() + int(patience_s * SECOND)
-        while (why := await _try_setup(cluster, call, node, body, deadline, patience_s)) is not None:
-            if why:
-                raise UsageError(one_line(why))
+        others = [other for other in nodes if other != node]
+        while (error := await _error_of(call, node, body)) is not None:
+            responder = getattr(call, "answered_by", None) or node  # a retry goes to another node
+            is_late = cluster.now() >= deadline
+            is_refusal = isinstance(error, CallError) and error.code == UNAVAILABLE
+            if is_refusal and (follows_leader or is_late) and await _is_served_by_any(call, others, body):
+                break
+            if is_late or (isinstance(error, CallError) and error.code not in (UNAVAILABLE, CRASH)):
+                request = f"`{body['type']}` in the setup of {workload.name}"
+                if isinstance(error, CallError):
+                    raise UsageError(one_line(_describe_rejection(responder, request, error, follows_leader)))
+                words = cluster.last_words(node)
+                log = f"; its log ends with: {words}" if words else ""
+                raise UsageError(
+                    one_line(f"{node} did not respond to {request} within {patience_s:g} s{log}")
+                )
             await cluster.sleep_until(cluster.now() + int(PAUSE_S * SECOND))
 
 
-async def _try_setup(
-    cluster: Cluster, call: Call, node: str, body: dict[str, Any], deadline: int, patience_s: float
-) -> str | None:
-    """Send a setup request. Return None on success, "" if it should be retried, or else an error message."""
-    request = f"`{body['type']}`"
+async def _error_of(call: Call, node: str, body: dict[str, Any]) -> CallError | CallTimeoutError | None:
     try:
         await call(node, body)
-    except CallTimeoutError:
-        words = cluster.last_words(node)
-        log = f"; its log ends with: {words}" if words else ""
-        return (
-            ""
-            if cluster.now() < deadline
-            else f"{node} did not respond to {request} within {patience_s:g} s{log}"
-        )
-    except CallError as e:
-        if e.code in (UNAVAILABLE, CRASH) and cluster.now() < deadline:
-            return ""
-        if e.code in (UNANSWERED, UNSERVED):
-            return f"{e.text} (after the run's initial request, {request})"
-        responder = getattr(call, "answered_by", None) or node  # a retry goes to another node
-        return f"{responder} responded to {request} with error {e}"
+    except (CallError, CallTimeoutError) as e:
+        return e
     return None
+
+
+async def _is_served_by_any(call: Call, nodes: Sequence[str], body: dict[str, Any]) -> bool:
+    for node in nodes:
+        if await _error_of(call, node, body) is None:
+            return True
+    return False
+
+
+def _describe_rejection(node: str, request: str, error: CallError, has_client_file: bool) -> str:
+    if error.code in (UNANSWERED, UNSERVED):
+        return f"{error.text} (after the run's initial request, {request})"
+    text = f"{node} responded to {request} with error {error}"
+    if error.code == CRASH and has_client_file:
+        return f'{text}; if that is a follower\'s refusal, raise RefusedError(11, "not the leader") for it'
+    return text
 
 
 async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Sequence[str]) -> None:

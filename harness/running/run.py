@@ -42,6 +42,7 @@ from harness.running import phases
 from harness.running.assumptions import with_durability_assumptions
 from harness.running.checking import Monitors, judge, own_histories, with_other_version
 from harness.running.client_activity import with_client_activity
+from harness.running.client_mistakes import with_type_hint
 from harness.running.dropped_output import dropped_output
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
@@ -261,6 +262,7 @@ class Recording:
         if planned.sut.is_probed:
             results = [with_client_activity(result, ops, planned.spec) for result in results]
             results = [with_durability_assumptions(result, input_of(result.checker)) for result in results]
+            results = [with_type_hint(result, ops) for result in results]
         if self._folder is not None:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results = [with_safe_examples(result, self._folder, record.nodes) for result in results]

@@ -157,9 +157,14 @@ class ClientFileAdapter(Adapter):
             return []
         try:
             given = self._command(place) if callable(self._command) else self._command
-            return [str(word) for word in given]
+            if given is not None and not isinstance(given, str):
+                return [str(word) for word in given]
         except Exception as e:
             raise UsageError(one_line(f"adapter {self.name}: {blame('command', e)}")) from e
+        if given == "":
+            return []
+        expected = "expected a list of the program and its arguments"
+        raise UsageError(one_line(f"adapter {self.name}: {expected} from `command`, got {given!r}"))
 
     def files(self, config: Mapping[str, Any]) -> Mapping[str, Path]:
         del config

@@ -5,16 +5,21 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from harness.live.errors import StartError
+from harness.live.leftovers import SCRATCH
 from harness.live.members.last_words import SILENT_S, silent_s
 from harness.live.members.member import Member
 from harness.live.members.router import parse_error
+from harness.live.members.start_failures import explain_exit
 from harness.live.runtime import cancel_all
 from workloads.port import CallTimeoutError
 
 POLL_S = 0.02
+SLOW_S = 30.0
+"""a step of the start that takes longer is reported while it goes on"""
 
 Init = Callable[[str, float], Awaitable[dict[str, Any]]]
 """sends ``init`` to a node, and waits this many seconds for the reply; raises CallTimeoutError"""
@@ -41,6 +46,16 @@ class Startup:
         self.rules = rules
         self._members = members
         self._init = init
+        self.on_slow: Callable[[str], None] | None = None
+        """is told once what the start is waiting for, if that takes long"""
+
+    def check(self, began: float, usual_s: float, describe: Callable[[], str]) -> None:
+        """Raise StartError if a step of the start is overdue. ``describe`` says what it is waiting for."""
+        if self.is_overdue(began, usual_s):
+            raise StartError(describe())
+        if self.on_slow is not None and time.monotonic() - began > SLOW_S:
+            self.on_slow(describe())
+            self.on_slow = None
 
     def is_overdue(self, began: float, usual_s: float) -> bool:
         """Return whether to stop waiting for a step of the start, which has ``usual_s`` if the nodes are silent."""
@@ -55,10 +70,12 @@ class Startup:
         """Send ``init`` until the node answers. Raises StartError on rejection, exit, invalid output or timeout."""
         began = time.monotonic()
         while not await self._answers(member):
-            if self.is_overdue(began, self.rules.timeout_s):
-                silence = member.channel.describe_silence(waited_since(began))
-                usual = f"did not respond to init within {self.rules.timeout_s:g} s"
-                raise StartError(f"node {member.name} {silence or usual}")
+            self.check(began, self.rules.timeout_s, partial(self._describe_silence, member, began))
+
+    def _describe_silence(self, member: Member, began: float) -> str:
+        silence = member.channel.describe_silence(waited_since(began))
+        usual = f"did not respond to init within {self.rules.timeout_s:g} s"
+        return f"node {member.name} {silence or usual}"
 
     async def _answers(self, member: Member) -> bool:
         """Send ``init`` once, and return whether it was answered in time. Raises StartError if the start failed."""
@@ -109,6 +126,11 @@ def _describe_garbage(line: bytes) -> str:
 def _describe_exit(member: Member) -> str:
     words = member.channel.last_words()
     last = f"last line on stderr: {words}" if words else "nothing on stderr"
+    if not member.runner.program.is_ours:
+        log = member.folder / "stderr.log"
+        is_kept = SCRATCH not in str(log)
+        last = explain_exit(log, words) + (f"; see {log}" if words and is_kept else "")
     if member.runner.is_daemon:
-        return f"went into the background, and exited before it had started; {last}"
+        advice = "" if words else ", so keep it in the foreground to see its error"
+        return f"went into the background, and exited before it had started; {last}{advice}"
     return f"exited immediately with status {member.runner.exit_status}; {last}"

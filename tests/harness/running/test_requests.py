@@ -75,7 +75,7 @@ def test_a_rejected_set_up_names_the_node_that_rejected_it() -> None:
     call.answered_by = "n1"
     cluster = Clock()
     cluster.nodes = ("n0", "n1")
-    with pytest.raises(UsageError, match=r"^n1 responded to `add` with error 10"):
+    with pytest.raises(UsageError, match=r"^n1 .*`add` .*setup .*g-counter .*error 10"):
         asyncio.run(requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
 
 

@@ -117,7 +117,7 @@ class Waiting:
         (
             CallTimeoutError(),
             999,
-            "n0 .*`topology` within 10 s.*words of n0",
+            "n0 .*`topology`.* within 10 s.*words of n0",
         ),
     ],
 )
