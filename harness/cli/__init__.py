@@ -38,6 +38,7 @@ GROUPS = {
         "gate": "Decide whether a change to a system can be merged.",
         "hunt": "Search for failures with random workloads, faults and settings.",
         "test": "Run one test and check its history.",
+        "doctor": "Check whether a setup is ready for a hunt or a gate, and name its mistakes.",
         "init": "Create a test for your Compose file, or else an example service with its test.",
     },
     "Investigate a failure": {

@@ -70,6 +70,8 @@ class Trials(msgspec.Struct, kw_only=True):
     pending: list[str]
     served: list[str] = []
     left_out: dict[str, str] = {}
+    unserved: list[str] = []
+    """the ``served`` workloads of which some kind of request never succeeded"""
     led: bool = False
     start_s: float = 0.0
     connections: list[tuple[str, str]] = []
@@ -128,6 +130,8 @@ def try_on_one_cluster(
                 if merge(results) == "invalid":
                     leads.append(_lead(base, workload, recorder.ops, results, is_first=planned is plans[0]))
                     trials.leads.append(leads[-1])
+                if never_served(recorder.ops):
+                    trials.unserved.append(workload)
                 trials.expiries[workload] = Expiry().updated(recorder.ops)
                 trials.latency_s = max(trials.latency_s, _latency_s(recorder.ops))
                 trials.writers = writers_in(recorder.ops, planned.workload.reads, cluster.leader())

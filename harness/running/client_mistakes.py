@@ -73,15 +73,13 @@ def never_served(history: Sequence[Op]) -> str:
             return f"no `{f}` succeeded: {_explained(ops)}"
     for f, ops in failing.items():
         if sum(map(answers, ops)) >= ANSWERS_MIN:
-            is_cas = f == "cas" and not _missing_results(history)
-            advice = "; compare values of the same type, and return True if they were equal" if is_cas else ""
-            return _missing_results(history) or f"no `{f}` succeeded: {common_error(ops)}{advice}"
+            return _missing_results(history) or f"no `{f}` succeeded: {common_error(ops)}"
     return ""
 
 
 def wrong_results(history: Sequence[Op]) -> str:
     """Name a mistake that would explain why a history without faults is invalid; "" if none is evident."""
-    rules = (text_for_integer, _missing_results, _separate_stores, _unconditional_cas, _invented_result)
+    rules = (text_for_integer, _missing_results, _separate_stores, _other_type)
     return next(filter(None, (rule(history) for rule in rules)), "")
 
 
@@ -168,31 +166,12 @@ def _separate_stores(history: Sequence[Op]) -> str:
     )
 
 
-def _unconditional_cas(history: Sequence[Op]) -> str:
-    ended = [op for op in _clients(history, "ok", "fail") if op.f == "cas" and answers(op)]
-    if len(ended) < 2 * ATTEMPTS_MIN or any(op.type == "fail" for op in ended):
-        return ""
-    return "every `cas` succeeded; return False if the key had another value, because None and 0 mean success"
-
-
-def _invented_result(history: Sequence[Op]) -> str:
-    """Recognize a register's read that returns what no request has stored under its key."""
-    written: defaultdict[str, list[Any]] = defaultdict(list)
-    for op in _clients(history, "invoke"):
-        if op.f in ("write", "cas"):
-            written[str(op.key)] += _leaves(op.value)
-    stored = [value for values in written.values() for value in values]
-    for op in _clients(history, "ok") if stored else ():
-        if op.f == "read" and op.value is not None and type(op.value) not in set(map(type, stored)):
+def _other_type(history: Sequence[Op]) -> str:
+    """Recognize a register's read that returns a row or a whole response in place of the value."""
+    types = {type(op.value) for op in _clients(history, "invoke") if op.f == "write"}
+    for op in _clients(history, "ok") if types else ():
+        if op.f == "read" and op.value is not None and type(op.value) not in types:
             return f"the client's `read` returned {op.value!r}; return the integer itself, or None for a missing key"
-    first_write = next((op.index for op in _clients(history, "invoke") if op.f in ("write", "cas")), 0)
-    for op in _clients(history, "ok") if stored else ():
-        is_unwritten = op.index < first_write or op.value not in written[str(op.key)]
-        if op.f == "read" and op.value is not None and is_unwritten:
-            return (
-                f"a `read` returned {op.value!r}, which nobody wrote to that key; use the request's `key`, return "
-                "None for a missing key, and keep data in `place.folder`, so that no earlier run leaves any"
-            )
     return ""
 
 

@@ -18,7 +18,7 @@ from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating import acceptance, skipped
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
-from harness.gating.real import costs, tested
+from harness.gating.real import costs, setup_check, tested
 from harness.gating.real.attribution import Attribution
 from harness.gating.real.bench import Bench
 from harness.gating.real.correctness import RealHunt
@@ -61,6 +61,7 @@ class RealQuestions:
         self._seconds: dict[str, float] = {}
         self._limitations: list[Limitation] = []
         self._copies: Copies | None = None
+        self._about_setup: list[Finding] = []
         self._about_syncs: list[Finding] = []
 
     def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
@@ -79,7 +80,7 @@ class RealQuestions:
         bench.observe([*bench.runs.ended, *hunt.runs])
         answers = {CORRECT: hunt.answer()}
         answers[CORRECT].limitations += self._limitations
-        answers[CORRECT].findings += self._about_syncs
+        answers[CORRECT].findings += [*self._about_setup, *self._about_syncs]
         if subject.evidence and subject.evidence.of_test():
             answers[CHECKED] = tested.of_edited_tests(subject.evidence)
         if bench.base_failure:
@@ -204,6 +205,7 @@ class RealQuestions:
         bench = Bench(subject, self._prepared(), runs, Attribution(subject, runs, accepted, self._indented))
         self.note(f"{subject.spec.name}: running both versions without faults")
         FirstRuns(bench, self.seed, self._indented).run()
+        self._about_setup = setup_check.findings(bench)
         self._watch_lines(bench)
         if is_stack(subject.spec):  # its images have been built by now
             self._until = time.monotonic() + subject.seconds

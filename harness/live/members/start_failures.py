@@ -42,7 +42,8 @@ CAUSES = (
         "it refuses to run as root, so wrap its command in `without_root`",
     ),
     Cause(
-        r"flocked by|already locked|(failed|unable) to (acquire|obtain)? ?(the |a )?(\w+ )?lock|lock file .* exists",
+        r"flocked by|holds the file lock|already locked|lock file .* exists|"
+        r"(failed|unable) to (acquire|obtain)? ?(the |a )?(\w+ )?lock\b",
         "its data directory is in use, so give each node its own `place.folder`",
         may_go_on=True,
     ),

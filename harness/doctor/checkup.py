@@ -1,0 +1,317 @@
+"""The steps of ``splitbrain doctor`` for one system. It stops after the first step that finds a problem.
+
+The cheapest step that names most mistakes comes first: the examination of one cluster. The hunt's preparation then
+tries each workload, and brief runs try each fault type.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from checkers import history
+from harness.campaigns.campaign import Planned
+from harness.campaigns.jobs import Failure, Job, attempt, results
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.side_by_side import SideBySide, most_clusters
+from harness.campaigns.worker_pool import LocalPool
+from harness.doctor import fault_trials, gate_time
+from harness.doctor.rows import Row, Status, has_problem
+from harness.errors import HarnessError, UsageError
+from harness.gating.floor import Floor
+from harness.gating.real.subject import Subject
+from harness.hunting import examination
+from harness.hunting.examination import Examination, Mistake, Severity, examine, with_advice
+from harness.hunting.preparation import Prepared, prepare
+from harness.hunting.space import SearchSpace, search_space, tried
+from harness.hunting.trials import trial_of
+from harness.limitations import Effect, Kind
+from harness.live.cut_off import CutOffError, cut_off_when
+from harness.live.members.start_failures import before_help
+from harness.planning.spec import RunSpec
+from harness.storage.store import short_path, slug, write_atomic
+from splitbrain_io.console import is_verbose, say
+from splitbrain_loader import UserFileError
+from workloads import registry as workloads
+
+LIMIT_S = 280.0
+"""after this time, no run goes on, so that the command ends within five minutes"""
+PREPARATION_S = 160.0
+"""of this time, the preparation gives a quarter to trials, and a quarter to measuring the recovery time"""
+IMAGES_S = 3600.0
+"""the limit on the preparation of a stack, in which Compose builds its images"""
+CLUSTERS_MAX = 4
+GAP_S = 0.5
+"""between the starts of the first clusters"""
+LOG_LINES, LOG_COLUMNS = 6, 240
+LIMITS = "runs are short, so make the limits for snapshots, log segments and compaction small, or none reaches them"
+STARTS = (examination.START, examination.RESTART)
+FINE = {
+    examination.DATA: "the nodes keep their data in their own directories",
+    examination.HOOKS: "`leads` names the leader",
+    examination.OUTCOMES: "the client does not hide a lost connection",
+    examination.RESTART: "the nodes start again after a crash",
+}
+
+Result = Entry | Failure
+
+
+@dataclass
+class Checkup:
+    """``subject`` has the system and the user's choices, and ``directory`` receives the runs and logs.
+
+    ``separate`` tries the two versions of a gate, if there are any, and raises UsageError.
+    """
+
+    subject: Subject
+    floor: Floor
+    directory: Path
+    on_step: Callable[[str], None]
+    separate: Callable[[Prepared, float], None] | None = None
+    rows: list[Row] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self._until = time.monotonic() + LIMIT_S
+        self._clusters = 1
+        self._timed: list[gate_time.Timed] = []
+
+    def run(self) -> list[Row]:
+        """Return the rows of the table."""
+        try:
+            self._check()
+        except (UsageError, UserFileError) as e:
+            self.rows.append(Row("set-up", Status.PROBLEM, with_advice(str(e).removeprefix("hunt: "))))
+        except CutOffError:
+            text = "the system is too slow for five minutes; state --recovery-s and --workload, or use `hunt`"
+            self.rows.append(Row("time", Status.UNTRIED, text))
+        return self.rows
+
+    def _check(self) -> None:
+        spec, choices = self.subject.spec, self.subject.choices
+        space = self._with_stated(search_space(spec, choices.workloads, choices.nemesis))
+        if not (spec.simulated or space.system.is_application):
+            self.on_step("starting a cluster, and sending it requests")
+            self._add_examination(examine(space, say))
+        if has_problem(self.rows):
+            return
+        began = time.monotonic()
+        prepared = self._prepared()
+        preparation_s = time.monotonic() - began
+        space = prepared.space
+        if not spec.simulated:
+            fitting = SideBySide(choices.clusters, prepared.use, most_clusters(spec), nodes=spec.nodes)
+            self._clusters = fitting.limit
+        self._try_workloads(prepared)
+        if self.separate is not None and not has_problem(self.rows):
+            self.on_step("running both versions without faults")
+            self.separate(prepared, self._until)
+            self.rows.append(
+                Row("versions", Status.OK, "the base and the working tree each run their own files")
+            )
+        if not has_problem(self.rows):
+            self._try_faults(space)
+        if not has_problem(self.rows):
+            self.rows += self._advice(space, preparation_s)
+
+    def _with_stated(self, space: SearchSpace) -> SearchSpace:
+        return replace(
+            space, stated=self.subject.choices.stated | ({"nodes"} & space.system.run_defaults.keys())
+        )
+
+    def _add_examination(self, found: Examination) -> None:
+        served = sum(op.type == "ok" for op in found.history)
+        fine = FINE | {
+            examination.START: f"a cluster of {found.nodes} started in {found.start_s:.1f} s",
+            examination.REQUESTS: f"{served} requests of {found.workload} succeeded",
+        }
+        if self.subject.spec.env == "docker":  # it may have built its images
+            self._until += found.start_s
+        for part in found.checked:
+            own = [one for one in found.mistakes if one.part == part]
+            self.rows += [] if own else [Row(part, Status.OK, fine[part])]
+            for one in own:
+                status = Status.WARNING if one.severity is Severity.WARNING else Status.PROBLEM
+                is_first = status is Status.PROBLEM and not has_problem(self.rows)
+                self.rows.append(Row(part, status, one.text, self._evidence(found, one) if is_first else ()))
+
+    def _evidence(self, found: Examination, mistake: Mistake) -> list[str]:
+        """Store the logs and the history, and quote the log of a node that has not started or served."""
+        directory = self.directory / "examination"
+        directory.mkdir(parents=True, exist_ok=True)
+        for node, log in found.logs.items():
+            write_atomic(directory / f"{node}.log", log)
+        if found.history:
+            history.write(directory / "history.jsonl", found.history)
+        where = f"logs and history: {short_path(directory)}"
+        if not found.logs or (mistake.part not in STARTS and any(op.type == "ok" for op in found.history)):
+            return [where]
+        text = mistake.text
+        node = min(found.logs, key=lambda name: (f"{text} {name}".index(name), not found.logs[name]))
+        lines = before_help(found.logs[node].decode(errors="replace").splitlines())[-LOG_LINES:]
+        return [*(f"{node}| {line[:LOG_COLUMNS]}" for line in lines if line not in text), where]
+
+    def _prepared(self) -> Prepared:
+        spec, choices = self.subject.spec, self.subject.choices
+        began = time.monotonic()
+        builds_images = spec.env == "docker" and not self.rows
+        with ExitStack() as limits:
+            if not builds_images:
+                limits.enter_context(cut_off_when(lambda: time.monotonic() > self._until))
+            prepared = prepare(
+                replace(spec, seed=1),
+                began + (IMAGES_S if builds_images else PREPARATION_S),
+                on_step=self.on_step,
+                workload=choices.workloads,
+                nemesis=choices.nemesis,
+                runs=0,
+            )
+        if builds_images:
+            self._until += prepared.trials.start_s
+            self.rows.append(Row("start", Status.OK, f"the stack started in {prepared.trials.start_s:.0f} s"))
+        if time.monotonic() > self._until:
+            raise CutOffError
+        return replace(prepared, space=self._with_stated(prepared.space))
+
+    def _try_workloads(self, prepared: Prepared) -> None:
+        """Add what the trials have shown, and run the workloads that had none, or a doubtful one."""
+        space, trials = prepared.space, prepared.trials
+        failed = {lead.spec.workload: lead.spec for lead in space.leads if not lead.spec.faults}
+        specs = {
+            name: failed.get(name) or self._trial(space, name)
+            for name in space.workloads
+            if name in failed or name in trials.unserved or name not in trials.expiries
+        }
+        ended = dict(self._execute(specs))
+        wrong = {name: text for name, result in ended.items() if (text := _against_workload(result))}
+        untried = [*trials.pending, *(name for name in specs if name not in ended)]
+        if working := [name for name in space.workloads if name not in wrong and name not in untried]:
+            self.rows.append(Row("workloads", Status.OK, ", ".join(working)))
+        if untried:
+            self.rows.append(Row("workloads", Status.NOTE, f"no time was left for {', '.join(untried)}"))
+        is_named = bool(space.system.workloads or self.subject.choices.workloads)
+        has_others = bool(working) and not (is_named or space.base.simulated)
+        advice = (
+            f"; if it is not meant, declare __splitbrain__ = {{'workloads': {working}}}" if has_others else ""
+        )
+        for name, text in wrong.items():
+            result = ended[name]
+            again = [f"next: {result.replay}"] if isinstance(result, Entry) else []
+            self.rows.append(Row(name, Status.PROBLEM, f"without faults: {text}{advice}", again))
+        sent = {request for name in space.workloads for request in workloads.get(name).requests}
+        for name, why in (trials.left_out | prepared.skipped).items():
+            is_meant = is_named or not sent.issuperset(
+                space.system.requests & {*workloads.get(name).requests}
+            )
+            if is_meant and not space.base.simulated:
+                self.rows.append(Row(name, Status.PROBLEM, why))
+            elif is_meant or is_verbose():
+                self.rows.append(Row(name, Status.NOTE, f"left out: {why}"))
+
+    def _trial(self, space: SearchSpace, workload: str) -> RunSpec:
+        base = space.base
+        return replace(
+            trial_of(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
+        )
+
+    def _try_faults(self, space: SearchSpace) -> None:
+        seed = self.subject.spec.seed
+        specs = fault_trials.planned(space, seed)
+        if self.subject.base is not None:
+            specs |= fault_trials.rolling_upgrade(space, self.subject.base, seed)
+        found: dict[str, Row] = {}
+        for family, result in self._execute(specs):
+            found[family] = fault_trials.row_of(family, specs[family], result)
+            if space.base.simulated and isinstance(result, Entry) and len(found) == 1:
+                self.rows.append(self._determinism(specs[family], result))
+            if has_problem(found.values()):
+                break
+        rows = [found[family] for family in specs if family in found]
+        if working := [row.part for row in rows if row.status is Status.OK]:
+            self.rows.append(Row("faults", Status.OK, ", ".join(working)))
+        self.rows += [row for row in rows if row.status is not Status.OK]
+        if (untried := [family for family in specs if family not in found]) and not has_problem(rows):
+            text = f"no time was left for {', '.join(untried)}; try them with --nemesis"
+            self.rows.append(Row("faults", Status.WARNING if found else Status.UNTRIED, text))
+        for one in tried(space, []).limitations:
+            if one.effect is Effect.WEAK:
+                self.rows.append(Row("faults", Status.MISSING, one.text, one.details if is_verbose() else ()))
+            elif one.kind is Kind.INAPPLICABLE and is_verbose():
+                self.rows.append(Row("faults", Status.NOTE, one.text))
+
+    def _determinism(self, spec: RunSpec, first: Entry) -> Row:
+        again = attempt(self._job("again", spec))
+        hashes = first.history_sha256, first.trace_sha256
+        if isinstance(again, Entry) and (again.history_sha256, again.trace_sha256) != hashes:
+            advice = "take the time from `now` and random numbers from `Start`, and keep no global state"
+            return Row("replay", Status.PROBLEM, f"one seed gave two different runs; {advice}")
+        return Row("replay", Status.OK, "one seed gave the same run twice")
+
+    def _advice(self, space: SearchSpace, preparation_s: float) -> Iterator[Row]:
+        if space.base.simulated:
+            yield gate_time.simulated_row(self.floor)
+        elif self._timed:
+            yield gate_time.row(space, self._timed, self._clusters, self.floor, preparation_s)
+        yield Row("limits", Status.NOTE, LIMITS)
+
+    def _execute(self, specs: Mapping[str, RunSpec]) -> Iterator[tuple[str, Result]]:
+        """Yield the results of the runs that end in time. One that does not start beside others gets another try."""
+        at_once = min(self._clusters, CLUSTERS_MAX, len(specs))
+        crowded = {}
+        for name, result in self._ended(specs, at_once):
+            if isinstance(result, Failure) and result.at_start and at_once > 1:
+                crowded[name] = result
+            else:
+                yield name, result
+        for name, result in self._ended({name: specs[name] for name in crowded}, 1):
+            if isinstance(result, Entry) and self._clusters > 1:
+                self._clusters = 1
+                text = (
+                    f"a cluster started alone, but not beside others ({crowded[name].message}); "
+                    "if they share a port or a file, declare __splitbrain__ = {'max_clusters': 1}"
+                )
+                self.rows.append(Row("clusters", Status.WARNING, text))
+            yield name, result
+
+    def _ended(self, specs: Mapping[str, RunSpec], at_once: int) -> Iterator[tuple[str, Result]]:
+        names = {slug(name): name for name in specs}
+
+        def jobs() -> Iterator[Job]:
+            for number, (name, spec) in enumerate(specs.items()):
+                if spec.simulated or time.monotonic() + spec.time_limit < self._until:
+                    self.on_step(f"trying {name}")
+                    yield self._job(slug(name), spec, GAP_S * number if number < at_once else 0.0)
+
+        with ExitStack() as closing:
+            if self.subject.spec.simulated or not specs:
+                ended: Iterator[tuple[Job, Result]] = ((job, attempt(job)) for job in jobs())
+            else:
+                pool = closing.enter_context(LocalPool(at_once))
+                ended = results(pool, partial(next, jobs(), None))  # type: ignore[assignment]
+            for job, result in ended:
+                if isinstance(result, Entry):
+                    self._timed += [(job.spec, result.elapsed_s)] if result.verdict == "valid" else []
+                    result.replay = f"splitbrain replay {short_path(Path(job.folder))}"
+                elif result.cut_off:
+                    continue
+                elif not result.usage:
+                    raise HarnessError(result.message)
+                yield names[job.name], result
+
+    def _job(self, name: str, spec: RunSpec, delay_s: float = 0.0) -> Job:
+        planned = Planned(0, 0, "", "valid", spec)
+        within_s = self._until - time.monotonic()
+        folder = str(self.directory / name)
+        return Job(planned, folder, name, "failing", delay_s=delay_s, within_s=within_s, reports_valid=False)
+
+
+def _against_workload(result: Result) -> str:
+    """Return why a run without faults was not valid; "" if it was."""
+    if isinstance(result, Failure):
+        return with_advice(result.message)
+    return "" if result.verdict == "valid" else result.why

@@ -1,0 +1,58 @@
+"""Estimates the budget with which a gate gets through the work that a pass needs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from statistics import median
+
+from harness.doctor.rows import Row, Status
+from harness.gating.floor import Floor
+from harness.gating.real import costs
+from harness.gating.real.questions import COSTS_SHARE
+from harness.gating.real.runs import PAIR
+from harness.hunting import first_pass
+from harness.hunting.service_runs import grouped, service_run
+from harness.hunting.space import SearchSpace
+from harness.planning.spec import RunSpec
+from nemeses.phrases import count
+
+Timed = tuple[RunSpec, float]
+"""a run, and the seconds that it took"""
+
+
+def row(space: SearchSpace, ended: Sequence[Timed], clusters: int, floor: Floor, preparation_s: float) -> Row:
+    """Return the estimate, from what the ``ended`` runs took beyond their main phases."""
+    overhead_s = max(0.0, median(took_s - _main_s(spec) for spec, took_s in ended))
+    runs_s = [_main_s(spec) + overhead_s for spec in _first_pass(space)] or [overhead_s]
+    work_s = max(floor.fault_runs * sum(runs_s), floor.runs * median(runs_s))
+    hunt_s = max(work_s / clusters, *runs_s) / floor.hunt_share
+    costs_s = costs.PAIRS_MIN * (costs.RUN_S + overhead_s) * PAIR / min(PAIR, clusters) / COSTS_SHARE
+    minutes = math.ceil((preparation_s + max(hunt_s, costs_s)) / 60)
+    budget = floor.budget_s / 60
+    text = f"a gate needs about {count(minutes, 'minute')} here, with {count(clusters, 'cluster')} at once"
+    if minutes > budget:
+        return Row("time", Status.WARNING, f"{text}, but has {budget:g}; pass --minutes {minutes}")
+    return Row("time", Status.OK, f"{text}; {_job_limit(floor)}, plus two builds")
+
+
+def simulated_row(floor: Floor) -> Row:
+    return Row("time", Status.OK, f"a gate simulates as many runs as fit; {_job_limit(floor)}")
+
+
+def _job_limit(floor: Floor) -> str:
+    longest = math.ceil((floor.budget_s + floor.extra_s) / 60)
+    return f"with its budget of {floor.budget_s / 60:g}, allow its job {count(longest, 'minute')}"
+
+
+def _main_s(spec: RunSpec) -> float:
+    return spec.time_limit + first_pass.waiting_s(spec)
+
+
+def _first_pass(space: SearchSpace) -> Iterable[RunSpec]:
+    seed = space.base.seed
+    if space.turns:
+        return [
+            service_run(space, names, seed).spec for names in grouped(space, space.turns[: space.first_pass])
+        ]
+    return [first_pass.spec_of(space, run, seed) for run in first_pass.fault_runs(space)]

@@ -1,0 +1,40 @@
+"""Builds and tries the two versions that a gate would compare."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.campaigns.side_by_side import most_clusters
+from harness.gating.real.attribution import Attribution
+from harness.gating.real.bench import Bench
+from harness.gating.real.changed_files import ChangedFiles
+from harness.gating.real.first_runs import FirstRuns
+from harness.gating.real.runs import PAIR, Runs, Workers
+from harness.gating.real.subject import Choices, Subject
+from harness.gating.real.two_versions import TwoVersions
+from harness.gating.scope import scope_of
+from harness.hunting.preparation import Prepared
+from harness.planning.spec import RunSpec
+
+
+def subject_of(
+    base: str, spec: RunSpec, build: str | None, choices: Choices, store: Path, note: Callable[[str], None]
+) -> Subject:
+    """Build a system as a gate would, even if the working tree has no change yet. Raises UsageError."""
+    outputs = [store.resolve()]
+    scope = scope_of(base, [spec], build, choices, outputs, note)
+    if spec.simulated:
+        return Subject(spec, None, choices)
+    if scope.subjects:
+        return scope.subjects[0]
+    both = TwoVersions(scope.change, scope.commit, ChangedFiles(scope.change, outputs), note)
+    return both.subject(spec, build, choices)
+
+
+def separate(subject: Subject, directory: Path, prepared: Prepared, until: float) -> None:
+    """Make a gate's first runs. Raises UsageError if a version runs other files than its own."""
+    with Workers(min(PAIR, subject.choices.clusters or PAIR, most_clusters(subject.spec))) as pool:
+        runs = Runs(pool, directory / "versions", until)
+        bench = Bench(subject, prepared, runs, Attribution(subject, runs, set(), lambda _: None))
+        FirstRuns(bench, subject.spec.seed, lambda _: None).run()
