@@ -1,4 +1,4 @@
-"""``splitbrain doctor``: tells whether a set-up is ready for a hunt or a gate, and what to correct if it is not."""
+"""``splitbrain doctor``: tells whether a setup is ready for a hunt or a gate, and what to correct if it is not."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ HELP = {"seed": "Seed of the runs (default: 1)."}
 STYLES = {Status.WARNING: "yellow", Status.MISSING: "yellow", Status.UNTRIED: "yellow", Status.PROBLEM: "red"}
 IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested")
 IGNORED_OPTIONS = ("--runs", "--short-runs", "--jobs", "--dask", "--tolerance", "--junit", "--summary")
-"""These flags of a hunt or a gate do not affect the set-up. They are accepted, so that a command can be reused."""
+"""These flags of a hunt or a gate do not affect the setup. They are accepted, so that a command can be reused."""
 
 
 def register(app: typer.Typer) -> None:

@@ -1,1 +1,1 @@
-"""``splitbrain doctor``: finds out whether a set-up is ready for a hunt or a gate (docs/doctor.md)."""
+"""``splitbrain doctor``: finds out whether a setup is ready for a hunt or a gate (docs/doctor.md)."""

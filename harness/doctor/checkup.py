@@ -86,7 +86,7 @@ class Checkup:
         try:
             self._check()
         except (UsageError, UserFileError) as e:
-            self.rows.append(Row("set-up", Status.PROBLEM, with_advice(str(e).removeprefix("hunt: "))))
+            self.rows.append(Row("setup", Status.PROBLEM, with_advice(str(e).removeprefix("hunt: "))))
         except CutOffError:
             text = "the system is too slow for five minutes; state --recovery-s and --workload, or use `hunt`"
             self.rows.append(Row("time", Status.UNTRIED, text))

@@ -1,4 +1,4 @@
-"""Plans one brief run for each fault type, and says what its result means for the set-up."""
+"""Plans one brief run for each fault type, and says what its result means for the setup."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def _run(space: SearchSpace, name: str, workload: str, seed: int) -> RunSpec:
 
 
 def row_of(family: str, spec: RunSpec, result: Entry | Failure) -> Row:
-    """Return what a run shows about its fault type. A failure of the system is no mistake in its set-up."""
+    """Return what a run shows about its fault type. A failure of the system is no mistake in its setup."""
     leave_out = f"leave it out with --promise skip_faults={family}"
     if isinstance(result, Failure):
         if result.at_start and family in AT_START:

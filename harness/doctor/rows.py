@@ -22,7 +22,7 @@ class Status(StrEnum):
 
 
 class Row(NamedTuple):
-    """What was found about one part of the set-up. ``text`` includes the remedy; ``details`` are further lines."""
+    """What was found about one part of the setup. ``text`` includes the remedy; ``details`` are further lines."""
 
     part: str
     status: Status

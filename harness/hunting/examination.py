@@ -1,4 +1,4 @@
-"""Looks for mistakes in a system's set-up, with one trial and one crash on a new cluster.
+"""Looks for mistakes in a system's setup, with one trial and one crash on a new cluster.
 
 A trial shows only whether a workload works. This module also looks at where the nodes keep their data, whether the
 hooks agree with the requests, what the client makes of a lost connection, and whether the nodes start again.
@@ -49,7 +49,7 @@ FAILURE_MAX = 400
 PROMISE_LESS = "check the client, or if the system promises less, say so with --promise consistency=..."
 AT_EVERY_START = "`command` runs at every start, so initialize the data only if `place.starts` is 1"
 START, DATA, REQUESTS, HOOKS, OUTCOMES, RESTART = "start", "data", "requests", "hooks", "outcomes", "restart"
-"""the parts of a set-up, in the order in which a mistake in one may cause trouble in the next"""
+"""the parts of a setup, in the order in which a mistake in one may cause trouble in the next"""
 
 
 class Severity(IntEnum):
@@ -62,7 +62,7 @@ class Severity(IntEnum):
 
 
 class Mistake(NamedTuple):
-    """What is wrong with a part of the set-up. ``text`` includes the remedy."""
+    """What is wrong with a part of the setup. ``text`` includes the remedy."""
 
     part: str
     text: str
@@ -88,7 +88,7 @@ class Examination(msgspec.Struct):
 
 
 def examine(space: SearchSpace, say: Callable[[str], None] = lambda _: None) -> Examination:
-    """Examine the set-up with its most telling workload. ``say`` is told what a slow start is waiting for.
+    """Examine the setup with its most telling workload. ``say`` is told what a slow start is waiting for.
 
     If the requests fail, the client may mean another workload that sends the same ones, so those are tried too.
     """

@@ -324,7 +324,7 @@ def _tried(
         try_on_one_cluster(base, trials, on_step, finish)
     if not trials.served:
         tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
-        raise UsageError(one_line(f"hunt: no workload succeeds on {tested}, even without faults: {reason}"))
+        raise UsageError(f"hunt: no workload succeeds on {one_line(tested)}, even without faults: {reason}")
     if trials.one_shot and len(trials.one_shot) < len(base.groups):
         say(f"one-shot jobs, which get no faults: {', '.join(trials.one_shot)}")
         space = _without_jobs(space, trials)

@@ -1,4 +1,4 @@
-"""Looks for mistakes in the set-up before a gate spends its budget, as ``splitbrain doctor`` does."""
+"""Looks for mistakes in the setup before a gate spends its budget, as ``splitbrain doctor`` does."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def findings(bench: Bench) -> list[Finding]:
     for one in mistakes:
         if one.severity is Severity.FATAL and fails_on_base and not bench.has_new_failure:
             raise UsageError(f"gate: {found.workload} works on neither version: {one.text}")
-    texts = [f"Check the set-up: {one.text}." for one in mistakes if one.is_of_setup]
+    texts = [f"Check the setup: {one.text}." for one in mistakes if one.is_of_setup]
     for text in texts:
         say(text)
     return [Finding(text=text, level="warning") for text in texts]
