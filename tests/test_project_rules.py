@@ -45,6 +45,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/live/faults/damager.py",
         "harness/live/members/last_words.py",
         "harness/gating/real/builds.py",
+        "harness/hunting/examination.py",
     ),
     "time.time_ns": (
         "nodes/clock.py",
@@ -59,6 +60,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "time.monotonic": (
         "harness/live",
+        "harness/doctor",
         "harness/gating",
         "harness/hunting",
         "harness/campaigns/jobs.py",
