@@ -38,7 +38,7 @@ MISTAKES = {
     "false after a crash": ("outcomes", "False", ("result = self.call(op)", f"{SWALLOWING}return False")),
     "success after a crash": ("outcomes", "success", ("result = self.call(op)", f"{SWALLOWING}return None")),
     "undeclared error": ("outcomes", "unknown_errors", ("result = self.call(op)", f"{SWALLOWING}raise LookupError")),
-    "second start": ("restart", "place.starts", ("    return [sys", '    (place.folder / "a").mkdir()\n    return [sys')),
+    "mkdir": ("restart", "place.starts", ("    return [sys", '    (place.folder/"a").mkdir()\n    return [sys')),
 }  # fmt: skip
 """the row that must be the first problem, a word of its text, and the edits that make the mistake"""
 
