@@ -241,6 +241,10 @@ def _of_trace(case: Case, found: Findings) -> Proof:
     cited = worst.events[:1] if worst.is_exception else worst.events
     essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
     requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
+    if worst.declaration.evidence is Evidence.RESURRECTION and worst.facts.element is not None:
+        reads = [one for one in worst.operations if is_read_of_set(one)][-1:]
+        shown = [at_operation(one, _membership(one, worst.facts.element)) for one in reads]
+        requests = [*shown, *requests[::-1]]  # the read that has the element, and then its removal
     if worst.facts.entries is not None:  # a later response to the entry's client is no part of the violation
         requests = [one for one in requests if one.time <= cited[-1].time]
     details = worst.quote

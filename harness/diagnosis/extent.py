@@ -66,8 +66,8 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
 
 
 def _with_key(incident: Incident, lead: str) -> str:
-    if incident.facts.entries is not None and incident.facts.key is None:
-        return lead  # the requests in the entries have a key, but their place in the log has none
+    if incident.events and incident.facts.key is None:
+        return lead  # the requests behind an event may share a key, but a place in a log has none
     names_key = incident.quote and not incident.meaning  # a checker's own words name it
     return f"on key {incident.key}, {lead}" if incident.key and not names_key else lead
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
+from nodes.systems import OWN
 from tests.harness.diagnosis.runs import assert_supported
 from tests.sample_size import sized
 
@@ -53,6 +54,13 @@ HUNTS = [
     for campaign in CAMPAIGNS
     for _, runs in groupby(plan(load(campaign), Overrides(), str(campaign)), lambda run: run.cell)
 ]
+ONLY_HUNTED = [
+    (system.name, bug)
+    for system in OWN
+    for bug in system.bugs
+    if (system.name, bug)
+    not in {(hunt[0].spec.system, hunt[0].spec.bug) for hunt in HUNTS if hunt[0].expect == "invalid"}
+]
 
 
 @pytest.mark.parametrize(
@@ -79,3 +87,13 @@ def test_a_planted_bug_is_caught(hunt: list[Planned], tmp_path: Path) -> None:
                 assert_supported(tmp_path / str(number))
             return
     raise AssertionError(f"nobody saw {missing}")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(("system", "bug"), ONLY_HUNTED)
+def test_a_bug_without_a_campaign_is_told_from_its_record(call, system: str, bug: str) -> None:
+    flags = ["--first", "--seed", "1", "--jobs", "1", "--minutes", "5"]
+    assert call("hunt", "--system", system, "--bug", bug, *flags).code == 1
+    (minimized,) = Path("store/latest").resolve().rglob("shrunk")
+    for run in (minimized.parent, minimized):
+        assert_supported(run)
