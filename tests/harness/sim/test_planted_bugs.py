@@ -54,13 +54,8 @@ HUNTS = [
     for campaign in CAMPAIGNS
     for _, runs in groupby(plan(load(campaign), Overrides(), str(campaign)), lambda run: run.cell)
 ]
-ONLY_HUNTED = [
-    (system.name, bug)
-    for system in OWN
-    for bug in system.bugs
-    if (system.name, bug)
-    not in {(hunt[0].spec.system, hunt[0].spec.bug) for hunt in HUNTS if hunt[0].expect == "invalid"}
-]
+IN_CAMPAIGNS = {hunt[0].spec.bug for hunt in HUNTS if hunt[0].expect == "invalid"}
+ONLY_HUNTED = [(system.name, bug) for system in OWN for bug in system.bugs if bug not in IN_CAMPAIGNS]
 
 
 @pytest.mark.parametrize(
