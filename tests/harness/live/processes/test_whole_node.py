@@ -10,7 +10,10 @@ import sys
 import pytest
 
 from harness.live.processes import serving
+from harness.live.processes.breakpoints import write_plan
 from harness.live.processes.family import living
+from harness.live.processes.tracer import Breakpoint
+from harness.live.reaper import read_proc
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
@@ -60,8 +63,20 @@ def starter(directory, script):
     return str(path)
 
 
-@pytest.mark.parametrize("start", STARTS)
-def test_pauses_limits_restarts_and_kills_reach_the_server(tmp_path, start):
+def options(tmp_path, *, is_traced):
+    """Return the options of a run. A breakpoint that no process has keeps its nodes traced to the end."""
+    write_plan(tmp_path / "lines", [Breakpoint("/nonexistent", 0, b"\0", frozenset([0]))])
+    return {"breakpoints": str(tmp_path / "lines")} if is_traced else {}
+
+
+def with_traced(starts, traced):
+    """Return the cases of a test: all ``starts``, and some of them under the tracer too."""
+    needs = pytest.mark.needs("ptrace")
+    return [*((one, False) for one in starts), *(pytest.param(one, True, marks=needs) for one in traced)]
+
+
+@pytest.mark.parametrize(("start", "is_traced"), with_traced(STARTS, ["script", "daemon"]))
+def test_pauses_limits_restarts_and_kills_reach_the_server(tmp_path, start, is_traced):
     async def main(cluster):
         client, runner = Client(cluster), cluster.member("n0").runner
         first = await client.patient("n0", type="add", element=1)
@@ -84,13 +99,15 @@ def test_pauses_limits_restarts_and_kills_reach_the_server(tmp_path, start):
         await cluster.start("n0")
         second = await client.patient("n0", type="read")
         assert second["value"] == [1]
+        assert (b"TracerPid:\t0\n" not in read_proc(second["pid"], "status")) == is_traced
 
         await cluster.kill("n0")
         assert not living([second["pid"]])
         assert runner.exit_status == -signal.SIGKILL
         assert "panic" not in [event.kind for event in cluster.world]
 
-    live(main, tmp_path / "run", bin=starter(tmp_path, STARTS[start]), workload="g-set", nodes=1)
+    program, chosen = starter(tmp_path, STARTS[start]), options(tmp_path, is_traced=is_traced)
+    live(main, tmp_path / "run", bin=program, workload="g-set", nodes=1, options=chosen)
 
 
 @pytest.mark.parametrize("beside", ["", "sleep 600 &\n"])
@@ -132,8 +149,8 @@ def test_a_helper_does_not_keep_a_node_alive_whose_server_has_exited(tmp_path):
 
 
 @pytest.mark.needs("seccomp")
-@pytest.mark.parametrize("start", ["script", "daemon"])
-def test_a_server_saves_itself_in_a_graceful_restart_although_it_is_intercepted(tmp_path, start):
+@pytest.mark.parametrize(("start", "is_traced"), with_traced(["script", "daemon"], ["daemon"]))
+def test_a_server_saves_itself_in_a_graceful_restart_although_it_is_intercepted(tmp_path, start, is_traced):
     restart = Fault(start_ms=500, stop_ms=900, family="restart", shape="all", target="all")
     never = {
         "point": "rename nothing",
@@ -152,6 +169,7 @@ def test_a_server_saves_itself_in_a_graceful_restart_although_it_is_intercepted(
         time_limit=1.5,
         quiet=0,
         faults=[point, restart],
+        options=options(tmp_path, is_traced=is_traced),
     )
     outcome = execute(spec, tmp_path / "run", report=False)
     assert (tmp_path / "run/nodes/n0/stderr.log").read_text() == ""

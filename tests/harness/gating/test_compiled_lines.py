@@ -1,0 +1,96 @@
+"""What the row "Exercised" says about a change to a compiled program."""
+
+import subprocess
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from harness.gating import reports
+from harness.gating.decision import TESTED, Decision, Section
+from harness.gating.real import tested
+from harness.gating.real.subject import Choices
+from harness.gating.scope import scope_of
+from harness.limitations import Kind, Limitation
+from harness.live.processes.breakpoints import tracing
+from harness.planning.run_options import BREAKPOINTS
+from harness.planning.spec import RunSpec
+from tests.harness.gating import projects
+from tests.harness.gating.projects import git
+from tests.text import mentions
+
+pytestmark = pytest.mark.needs("git", "cc", "ptrace")
+project = projects.project
+
+SOURCE = """\
+#include <stdio.h>
+#define GREETING "hello"
+int main(int count, char **words) {
+    if (count > 1)
+        perror("rare");
+    puts("usual");
+}
+"""
+
+
+@pytest.fixture
+def gated(project, tmp_path_factory):
+    """Return a function that changes these words, runs the program as the hunt would, and returns the decision."""
+
+    def decide(*words, flags="-g", required=False, limitations=()):
+        Path("kv.c").write_text(SOURCE)
+        git(project.root, "add", "kv.c")
+        git(project.root, "commit", "-m", "program")
+        changed = SOURCE
+        for word in words:
+            changed = changed.replace(word, word.upper())
+        Path("kv.c").write_text(changed)
+        spec, runs = RunSpec(bin="./kv", env="process"), tmp_path_factory.mktemp("runs")
+        [subject] = scope_of("HEAD", [spec], f"cc -O2 {flags} -o kv kv.c", Choices(), [], str).subjects
+        program = Path(subject.spec.version, "kv")
+        subject.evidence.by_nodes["new"].add(program)
+        subject.watch.prepare(subject.spec, [program], runs / "lines")
+        marked = subject.marked(subject.spec)
+        assert subject.on_change(marked) == subject.spec
+        assert BREAKPOINTS.of(subject.on_base(marked)) is None
+        with tracing(BREAKPOINTS.of(marked)) as trace:
+            subprocess.run([program], preexec_fn=trace, check=True)
+        tried = Mock(workloads={}, shapes={}, limitations=list(limitations))
+        sections = [Section("kv", TESTED, tested.answer(subject, tried, [], runs, required=required))]
+        return Decision(ref="main", base="a", head="b", is_dirty=True, command="gate", sections=sections)
+
+    return decide
+
+
+def test_a_line_that_ran_passes_beside_one_without_instructions(gated):
+    decision = gated("usual", "hello", required=True)
+    assert decision.word == decision.sections[0].word == "passed"
+    assert mentions(decision.sections[0].answer.brief, "1 of 1", "1 more")
+
+
+@pytest.mark.parametrize(("words", "is_weak"), [(["rare"], True), (["rare", "usual"], False)])
+def test_a_line_that_never_ran_is_marked_and_the_pass_is_weak_if_none_ran(gated, words, is_weak):
+    decision = gated(*words)
+    assert (decision.word, bool(decision.weaknesses)) == ("warning", is_weak)
+    assert [one for one in reports.github_annotations(decision) if "kv.c,line=5,endLine=5" in one]
+
+
+def test_a_required_line_that_never_ran_fails_the_change(gated):
+    assert gated("rare", "usual", required=True).verdict == "invalid"
+
+
+def test_without_line_tables_the_row_is_not_measured_and_names_the_flag(gated):
+    decision = gated("rare", flags="")
+    assert (decision.word, decision.weaknesses, decision.sections[0].word) == ("passed", [], "not measured")
+    assert mentions(reports.markdown(decision), "○ not measured", "-g")
+
+
+def test_a_warning_about_faults_neither_hides_that_nor_is_hidden(gated):
+    decision = gated("rare", flags="", limitations=[Limitation(Kind.UNREACHED, "pause")])
+    assert (decision.word, decision.sections[0].word) == ("warning", "not measured")
+
+
+def test_required_lines_that_were_not_measured_leave_the_gate_inconclusive(gated):
+    decision = gated("usual", flags="", required=True)
+    assert decision.verdict == "unknown"
+    assert "-g" in decision.sections[0].answer.undecided
