@@ -459,7 +459,7 @@ class CampaignRunner:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = f"{entry.sign} occurred under CPU starvation and has not been confirmed by a rerun"
+        entry.why = f"a failure under CPU starvation has not been confirmed by a rerun: {entry.brief}"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         entry.identities = []
@@ -636,7 +636,7 @@ def _repeatable(job: Job, record: Path) -> Job:
 
 def _explain_rerun(rerun: Entry, first: Entry) -> None:
     """Add to a rerun's entry that it has not confirmed the failure of the ``first`` attempt, unless it failed too."""
-    occurred = f"{first.sign} occurred in {first.folder} under CPU starvation"
+    occurred = f"a failure ({first.brief}) occurred in {first.folder} under CPU starvation"
     if rerun.verdict == "valid":
         rerun.reason = "starved"
         rerun.why = f"{occurred}, but did not recur when the run was repeated in isolation"

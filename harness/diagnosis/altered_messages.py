@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -17,6 +18,7 @@ from harness.storage import run_reader
 from harness.storage.messages_file import ALTERED_FILE, read_messages
 from nemeses.family import HONESTY
 from nodes.alterations import ALTERED
+from nodes.rewriting import CONTENT
 
 
 class Altered(NamedTuple):
@@ -39,8 +41,10 @@ def altered_message(case: Case, found: Findings) -> list[Event]:
     shown = [one.complete.value for one in worst.operations if one.complete]
     values = set(_leaves([shown, [event.data for event in worst.events]]))
     with_value = [one for one in before if "false" in one.data and _is_among(one.data["false"], values)]
-    replies = [one for one in before if _is_cited(one, worst)]
-    chosen = [*replies[-1:], *with_value[:1], before[-1]][0]
+    with_value.sort(key=lambda one: not _is_data(one))  # a term or an index may match by chance
+    telling = [one for one in before if one.data.get("type") != "error"]
+    replies = [one for one in telling if _is_cited(one, worst)]
+    chosen = [*replies[-1:], *with_value[:1], *telling[-1:], before[-1]][0]
     text = f"{chosen.node} {alteration_words(chosen.data)}"
     support = [chosen.reference]
     if others := sum(one.node == chosen.node for one in before if one.time < chosen.time):
@@ -67,6 +71,11 @@ def _is_cited(altered: Altered, worst: Incident) -> bool:
         receiver == f"client {one.invoke.process}" and one.invoke.time <= altered.time <= end_time(one)
         for one in cited
     )
+
+
+def _is_data(altered: Altered) -> bool:
+    """Return whether the altered field has data of clients."""
+    return not CONTENT.isdisjoint(re.findall(r"\w+", str(altered.data.get("field"))))
 
 
 def _is_among(value: Any, values: set[str]) -> bool:

@@ -240,10 +240,13 @@ def _invalid(hunter: ChangeHunter) -> int:
 def _verdicts(hunter: ChangeHunter, valid: int) -> str:
     """Account for every run. The lines of progress count long and short runs apart, so name both numbers."""
     invalid = _invalid(hunter)
-    rest = {"invalid": invalid, "unknown": hunter.scheduler.runs - valid - invalid}
+    runs = hunter.scheduler.runs + sum(
+        number <= FIRST for number in hunter.runner.entries
+    )  # with the retries
+    rest = {"invalid": invalid, "unknown": runs - valid - invalid}
     others = "".join(f", {number:,} {verdict}" for verdict, number in rest.items() if number > 0)
-    lengths = f"{hunter.scheduler.runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
-    return f"Of {count(hunter.scheduler.runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
+    lengths = f"{runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
+    return f"Of {count(runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
 
 
 def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:

@@ -29,6 +29,8 @@ FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
 """Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
 HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 M = TypeVar("M", Measurements, Usage)
+ROUNDING = 0.02
+"""a reader will not notice if a stated rise differs this much from that of the two figures beside it"""
 
 
 def with_floor(name: str) -> Metric:
@@ -90,6 +92,8 @@ class Result(NamedTuple):
         old, new, difference = self.figures
         difference = difference.partition(" (")[0]  # the report's table has the confidence interval
         text = f"{METRICS[self.metric].words} {self.where} went from {old} to {new}"
+        if self.old and abs(self.new / self.old - 1 - self.change) > ROUNDING * (1 + abs(self.change)):
+            difference = difference and f"{difference} by an estimate from all runs, not only these medians"
         return f"{text}: {difference}" if difference else text
 
 
