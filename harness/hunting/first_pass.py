@@ -6,7 +6,7 @@ Crashes come first in a run, because a restart would revive a node that an earli
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -61,6 +61,8 @@ REPEATED_MS = 12_000
 """on a single node, the faults of a run are repeated as often as fits in this time"""
 CRASH_MS, OTHER_MS, CALM_MS = 300, 2_000, 1_000
 """the lengths of a crash and of another fault that need not outlast a failover, and the time between two faults"""
+LONG_MS = 4 * OTHER_MS
+"""A gate later gives each type one fault of this length, because errors that add up need time to reach a limit."""
 UNSYNCED_MS = 5_000
 """How long a cluster writes before it first loses power. Of a few blocks, some replica would often keep all."""
 RATE = 100.0
@@ -167,14 +169,31 @@ def untried_run(space: SearchSpace, tried: Container[str], draws: Stream) -> Pas
     return runs[0]._replace(roles=aims) if runs else None
 
 
+def long_run(space: SearchSpace, tried: Container[str]) -> PassRun | None:
+    """Return a run with long faults of types that have had only brief ones; None if there are none."""
+    usual = (_usual_variant(space, name) for name in space.faults)
+    brief = (name for name in usual if _can_share(space, name) and _length_ms(space, name) == OTHER_MS)
+    workload = telling(space.workloads)[LOST_WRITES]
+    runs = _packed(space, [(workload, name) for name in brief if _long_name(name) not in tried])
+    return runs[0]._replace(length_ms=LONG_MS) if runs and "time_limit" not in space.stated else None
+
+
+def _long_name(variant: str) -> str:
+    return f"long {variant}"
+
+
 def sharing_variants(space: SearchSpace) -> list[str]:
     return [variant for name, variants in space.faults.items() if name in SHARING for variant in variants]
 
 
 def aimed_variants(space: SearchSpace, spec: RunSpec) -> dict[str, str]:
-    """Return the names of a run's variants at the roles that they are aimed at, each with its variant."""
+    """Return the names of a run's variants at the roles that they are aimed at, and of its long ones.
+
+    Each name maps to its variant.
+    """
     faults = [(f"{fault.family}:{fault.shape}", fault) for fault in spec.faults]
-    return {
+    long = {_long_name(variant): variant for variant, one in faults if one.stop_ms - one.start_ms == LONG_MS}
+    return long | {
         aimed_name(variant, role): variant
         for variant, fault in faults
         if _is_simple(space, variant)
@@ -292,8 +311,10 @@ def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
         return usual
     if node_count(space) > 1:  # these restart slowly, and a second outage could hide what the first has lost
         repeats = 1
+    if run.length_ms:
+        repeats = 1
     names = sorted(run.faults * max(1, repeats), key=lambda name: LIFE not in _parsed(name)[0].takes)
-    faults = list(_in_turn(space, usual.member_names(), names, run.roles, Streams(seed).stream(RECIPE)))
+    faults = list(_in_turn(space, usual.member_names(), names, run, Streams(seed).stream(RECIPE)))
     faults = with_chosen_files(faults, space.system, Streams(seed))
     # One fault without an effect does not waste the run. The hunt lists it as untested.
     checker = {"any_fault": True, **usual.options.get("checker", {})}
@@ -317,7 +338,7 @@ def _usual_run(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
 
 
 def _in_turn(
-    space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], aims: Mapping[str, Role], draws: Stream
+    space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], run: PassRun, draws: Stream
 ) -> Iterator[Fault]:
     start_ms = FIRST_MS
     unsynced_ms = UNSYNCED_MS if len(nodes) > 1 and "time_limit" not in space.stated else 0
@@ -326,12 +347,13 @@ def _in_turn(
         if family.name == "power-loss":
             start_ms += unsynced_ms
             unsynced_ms = 0
-        [fault] = single(family.name, shape, Slot(start_ms, _length_ms(space, name), nodes, draws))
+        length_ms = run.length_ms or _length_ms(space, name)
+        [fault] = single(family.name, shape, Slot(start_ms, length_ms, nodes, draws))
         if name == STALL:
             target = roles(space)[0].target(draws)
             fault = replace(fault, target=target, parameters={"delay_us": 1000 * _stall_ms(space)})
-        if name in aims:
-            fault = replace(fault, target=aims[name].target(draws))
+        if name in run.roles:
+            fault = replace(fault, target=run.roles[name].target(draws))
         if not space.system.has_leader and name not in space.nemesis:
             fault = without_leader(family, fault, len(nodes))
         yield replace(fault, when_ready=True)

@@ -124,17 +124,14 @@ def _may_pair(draft: Draft) -> bool:
     return after_first_pass(draft) or (hunt.has_spare_time and hunt.runs[first_pass.RECIPE] >= PAIRS_AFTER)
 
 
-def _variants_share_ppm(draft: Draft) -> int:
-    """Return half the share once only further roles are left."""
-    is_covered = draft.hunt.variants.issuperset(first_pass.sharing_variants(draft.space))
-    return 200_000 if is_covered else 400_000
-
-
 def _may_vary(draft: Draft) -> bool:
     return after_first_pass(draft) and not draft.space.nemesis
 
 
 def _variants(draft: Draft, draws: Stream) -> RunSpec | None:
+    has_tried_all = draft.hunt.variants.issuperset(first_pass.sharing_variants(draft.space))
+    if has_tried_all and (long := first_pass.long_run(draft.space, draft.hunt.variants)):
+        return first_pass.spec_of(draft.space, long, draft.streams.seed)
     run = first_pass.untried_run(draft.space, draft.hunt.variants, draws)
     if run is None:
         return None
@@ -162,5 +159,5 @@ _LATER = (
     Recipe(FAULTS, _faults),
 )
 RECIPES = (*_FIRST, *_LATER)
-OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, _variants_share_ppm, _may_vary), *_LATER)
+OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, 400_000, _may_vary), *_LATER)
 """A change may break the handling of any fault, and random runs reach few variants within a gate's budget."""

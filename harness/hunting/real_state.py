@@ -21,6 +21,8 @@ class PassRun(NamedTuple):
     workload: str
     faults: tuple[str, ...]
     roles: Mapping[str, Role] = {}
+    length_ms: int = 0
+    """how long each fault lasts; 0: as long as its kind needs"""
 
     @property
     def types(self) -> set[str]:

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from checkers.history import Op
 from harness.campaigns.failover_trial import Recovery, writers_in
-from harness.hunting import pairs
+from harness.hunting import first_pass, pairs
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparation import Prepared
 from harness.hunting.real_recipes import OF_A_GATE, PAIRS_AFTER
@@ -146,3 +146,14 @@ def test_a_fixed_primary_lacks_no_variant_that_needs_a_new_leader(space_of, foun
     assert (
         pairs.ELECTION.trigger in [m.trigger for m in pairs.moments(Draft(space, Streams(1), None))]
     ) != is_fixed
+
+
+def test_a_gate_gives_a_type_with_brief_faults_one_long_fault_at_the_full_rate(space_of):
+    specs = [run.spec for run in planned(space_of(LEADS), 50, seconds=6000) if run.recipe == "variants"]
+    long = [
+        (fault.family, spec.rate >= first_pass.RATE)
+        for spec in specs
+        for fault in spec.faults
+        if fault.stop_ms - fault.start_ms == first_pass.LONG_MS
+    ]
+    assert sorted(long) == [("disk", True), ("link", True)]
