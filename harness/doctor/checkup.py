@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -45,7 +45,7 @@ LIMIT_S = 280.0
 PREPARATION_S = 160.0
 """of this time, the preparation gives a quarter to trials, and a quarter to measuring the recovery time"""
 IMAGES_S = 3600.0
-"""the limit on the preparation of a stack, in which Compose builds its images"""
+"""the further time for a first start in containers, which may build their images"""
 CLUSTERS_MAX = 4
 GAP_S = 0.5
 """between the starts of the first clusters"""
@@ -95,9 +95,10 @@ class Checkup:
     def _check(self) -> None:
         spec, choices = self.subject.spec, self.subject.choices
         space = self._with_stated(search_space(spec, choices.workloads, choices.nemesis))
-        if not (spec.simulated or space.system.is_application):
+        if space.system.is_probed and not space.system.is_application:
             self.on_step("starting a cluster, and sending it requests")
-            self._add_examination(examine(space, say))
+            with self._limited(may_build_images=spec.env == "docker"):
+                self._add_examination(examine(space, say))
         if has_problem(self.rows):
             return
         began = time.monotonic()
@@ -118,6 +119,9 @@ class Checkup:
             self._try_faults(space)
         if not has_problem(self.rows):
             self.rows += self._advice(space, preparation_s)
+
+    def _limited(self, *, may_build_images: bool) -> AbstractContextManager[None]:
+        return cut_off_when(lambda: time.monotonic() > self._until + IMAGES_S * may_build_images)
 
     def _with_stated(self, space: SearchSpace) -> SearchSpace:
         return replace(
@@ -160,9 +164,7 @@ class Checkup:
         spec, choices = self.subject.spec, self.subject.choices
         began = time.monotonic()
         builds_images = spec.env == "docker" and not self.rows
-        with ExitStack() as limits:
-            if not builds_images:
-                limits.enter_context(cut_off_when(lambda: time.monotonic() > self._until))
+        with self._limited(may_build_images=builds_images):
             prepared = prepare(
                 replace(spec, seed=1),
                 began + (IMAGES_S if builds_images else PREPARATION_S),
@@ -173,7 +175,9 @@ class Checkup:
             )
         if builds_images:
             self._until += prepared.trials.start_s
-            self.rows.append(Row("start", Status.OK, f"the stack started in {prepared.trials.start_s:.0f} s"))
+            self.rows.append(
+                Row("start", Status.OK, f"the containers started in {prepared.trials.start_s:.0f} s")
+            )
         if time.monotonic() > self._until:
             raise CutOffError
         return replace(prepared, space=self._with_stated(prepared.space))
@@ -185,7 +189,7 @@ class Checkup:
         specs = {
             name: failed.get(name) or self._trial(space, name)
             for name in space.workloads
-            if name in failed or name in trials.unserved or name not in trials.expiries
+            if name in (*failed, *trials.unserved, *trials.undecided) or name not in trials.expiries
         }
         ended = dict(self._execute(specs))
         wrong = {name: text for name, result in ended.items() if (text := _against_workload(result))}
@@ -196,9 +200,9 @@ class Checkup:
             self.rows.append(Row("workloads", Status.NOTE, f"no time was left for {', '.join(untried)}"))
         is_named = bool(space.system.workloads or self.subject.choices.workloads)
         has_others = bool(working) and not (is_named or space.base.simulated)
-        advice = (
-            f"; if it is not meant, declare __splitbrain__ = {{'workloads': {working}}}" if has_others else ""
-        )
+        declaration = f"declare __splitbrain__ = {{'workloads': {working}}}"
+        remedy = declaration if space.system.is_probed else f"pass --workload {','.join(working)}"
+        advice = f"; if the system does not support it, {remedy}" if has_others else ""
         for name, text in wrong.items():
             result = ended[name]
             again = [f"next: {result.replay}"] if isinstance(result, Entry) else []
@@ -241,6 +245,8 @@ class Checkup:
         for one in tried(space, []).limitations:
             if one.effect is Effect.WEAK:
                 self.rows.append(Row("faults", Status.MISSING, one.text, one.details if is_verbose() else ()))
+            elif one.kind is Kind.UNREACHED and one.remedy:  # the others say only that no hunt was run
+                self.rows.append(Row("requests", Status.WARNING, one.text))
             elif one.kind is Kind.INAPPLICABLE and is_verbose():
                 self.rows.append(Row("faults", Status.NOTE, one.text))
 

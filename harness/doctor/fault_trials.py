@@ -23,7 +23,14 @@ from nemeses.types import upgrade
 
 CRASHES = ("kill", "restart")
 """Every system must start again after these. They come first, because most mistakes show in them."""
-SIMULATED_S = 10.0
+KEEPS_DATA = "the server stores each write before it acknowledges it, and that `command` keeps its data"
+TO_CHECK = {
+    "kill": KEEPS_DATA,
+    "restart": KEEPS_DATA,
+    "power-loss": "the server is set to sync each write",
+    "lose-reply": "neither the client nor its library retries a request",
+}
+"""fault type -> what is most often wrong with the setup if a third-party system's results are wrong under it"""
 UPGRADE_S = 10.0
 
 
@@ -80,8 +87,10 @@ def row_of(family: str, spec: RunSpec, result: Entry | Failure) -> Row:
     if result.verdict == "invalid":
         if family in CRASHES and result.sign == "startup:panic" and not is_doubtful(result, spec):
             return Row(family, Status.PROBLEM, f"a node does not start again: {result.brief}", again)
-        advice = f"a hunt will report this; if the system does not promise to survive the fault, {leave_out}"
-        return Row(family, Status.WARNING, f"the run failed, and {advice}", [result.brief, *again])
+        may_be_setup = family in TO_CHECK and not (spec.simulated or result.is_liveness)
+        check = f"check that {TO_CHECK[family]}; " if may_be_setup else ""
+        text = f"the run failed; {check}if the system does not promise to survive this fault, {leave_out}"
+        return Row(family, Status.WARNING, text, [result.brief, *again])
     if result.undecided == "run":  # the user's code raised an exception
         return Row(family, Status.PROBLEM, result.why, again)
     if result.verdict == "unknown" and result.undecided != "bite":

@@ -46,7 +46,7 @@ RATE = 100.0
 LATE_SHARE = 0.9
 """a cluster was not ready if it served nothing in this share of the trial"""
 FAILURE_MAX = 400
-PROMISE_LESS = "check the client, or if the system promises less, say so with --promise consistency=..."
+PROMISE_LESS = "correct the system or its client, or if it promises less, pass --promise consistency=..."
 AT_EVERY_START = "`command` runs at every start, so initialize the data only if `place.starts` is 1"
 START, DATA, REQUESTS, HOOKS, OUTCOMES, RESTART = "start", "data", "requests", "hooks", "outcomes", "restart"
 """the parts of a setup, in the order in which a mistake in one may cause trouble in the next"""
@@ -194,8 +194,8 @@ def _of_requests(
 ) -> Iterator[Mistake]:
     """``probed`` is what single requests have shown, which is more exact than a history."""
     late_s = _unserved_s(history)
-    is_invalid = merge(results) == "invalid"
-    cause = client_mistakes.wrong_results(history) if is_invalid and planned.sut.is_probed else ""
+    verdict = merge(results)
+    cause = client_mistakes.wrong_results(history) if verdict != "valid" and planned.sut.is_probed else ""
     if not reason and late_s > LATE_SHARE * TRIAL_S:
         text = (
             f"the nodes counted as ready, but served no request for {late_s:.0f} s; "
@@ -206,7 +206,7 @@ def _of_requests(
         yield Mistake(REQUESTS, reason or cause or probed or unserved, Severity.FATAL)
     elif cause or probed:
         yield Mistake(REQUESTS, cause or probed)
-    elif is_invalid:
+    elif verdict == "invalid":
         failure = shorten(why(results, "invalid"), FAILURE_MAX, placeholder=" ...")
         text = f"{planned.spec.workload} fails without faults ({failure}); {PROMISE_LESS}"
         yield Mistake(REQUESTS, text, is_of_setup=False)

@@ -26,8 +26,16 @@ ROLES_S = 5.0
 
 
 def is_visible(planned: Plan) -> bool:
-    """Return whether the nodes are a third-party system's processes, with this machine's paths and ports."""
-    return planned.sut.is_probed and planned.spec.env == "process" and not planned.sut.clients_start_servers
+    """Return whether the nodes are a third-party system's processes, with this machine's paths and ports.
+
+    The nodes of an embedded library or of MCP servers may share their files on purpose.
+    """
+    sut = planned.sut
+    return (
+        sut.is_probed
+        and planned.spec.env == "process"
+        and not (sut.embedded_file or sut.clients_start_servers)
+    )
 
 
 def has_leads(planned: Plan) -> bool:

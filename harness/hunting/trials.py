@@ -72,6 +72,8 @@ class Trials(msgspec.Struct, kw_only=True):
     left_out: dict[str, str] = {}
     unserved: list[str] = []
     """the ``served`` workloads of which some kind of request never succeeded"""
+    undecided: list[str] = []
+    """those whose trial had no verdict"""
     led: bool = False
     start_s: float = 0.0
     connections: list[tuple[str, str]] = []
@@ -132,6 +134,8 @@ def try_on_one_cluster(
                     trials.leads.append(leads[-1])
                 if never_served(recorder.ops):
                     trials.unserved.append(workload)
+                if merge(results) == "unknown":
+                    trials.undecided.append(workload)
                 trials.expiries[workload] = Expiry().updated(recorder.ops)
                 trials.latency_s = max(trials.latency_s, _latency_s(recorder.ops))
                 trials.writers = writers_in(recorder.ops, planned.workload.reads, cluster.leader())

@@ -78,8 +78,8 @@ def never_served(history: Sequence[Op]) -> str:
 
 
 def wrong_results(history: Sequence[Op]) -> str:
-    """Name a mistake that would explain why a history without faults is invalid; "" if none is evident."""
-    rules = (text_for_integer, _missing_results, _separate_stores, _other_type)
+    """Name a mistake that would explain why a history without faults is not valid; "" if none is evident."""
+    rules = (text_for_integer, _missing_results, _separate_stores, _other_type, _false_for_empty)
     return next(filter(None, (rule(history) for rule in rules)), "")
 
 
@@ -173,6 +173,14 @@ def _other_type(history: Sequence[Op]) -> str:
         if op.f == "read" and op.value is not None and type(op.value) not in types:
             return f"the client's `read` returned {op.value!r}; return the integer itself, or None for a missing key"
     return ""
+
+
+def _false_for_empty(history: Sequence[Op]) -> str:
+    ended = [op for op in _clients(history, "ok", "fail") if op.f == "dequeue"]
+    rejected = [op for op in ended if REJECTED in str(op.error)]
+    if len(rejected) < ATTEMPTS_MIN or any(op.type == "ok" and op.value is None for op in ended):
+        return ""
+    return "`dequeue` never found the queue empty, but returned False, which means rejected; return None then"
 
 
 def _clients(history: Sequence[Op], *types: str) -> list[Op]:

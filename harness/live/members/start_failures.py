@@ -53,7 +53,8 @@ CAUSES = (
         may_go_on=True,
     ),
     Cause(
-        r"(unknown|unrecognized|invalid|illegal|unexpected|no such) (\w+ )?(flag|option|argument|parameter)|"
+        r"(?!invalid argument$)"  # which is the text of EINVAL
+        r"(unknown|unrecognized|invalid|illegal|unexpected|no such) (\w+ )?(flag|option|argument|parameter|value)|"
         r"flag provided but not defined|is not a valid flag|bad directive|requires an argument|needs an argument",
         "it rejects a flag or a setting of its command",
     ),
@@ -61,6 +62,10 @@ CAUSES = (
     Cause(
         r"(failed to execute|cannot run) .*No such file|: (command )?not found$|^env: .*No such file",
         "its program was not found, so install that, or add its directory to PATH",
+    ),
+    Cause(
+        r"(failed to execute|cannot run) .*Permission denied",
+        "its program is not on the PATH, or is not executable",
     ),
 )
 
