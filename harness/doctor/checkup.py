@@ -198,6 +198,9 @@ class Checkup:
             self.rows.append(Row("workloads", Status.OK, ", ".join(working)))
         if untried:
             self.rows.append(Row("workloads", Status.NOTE, f"no time was left for {', '.join(untried)}"))
+        for lead in space.leads:
+            if lead.is_proof and lead.spec.workload in working:
+                self.rows.append(Row(lead.spec.workload, Status.WARNING, f"{lead.why}; a second run passed"))
         is_named = bool(space.system.workloads or self.subject.choices.workloads)
         has_others = bool(working) and not (is_named or space.base.simulated)
         declaration = f"declare __splitbrain__ = {{'workloads': {working}}}"
@@ -207,6 +210,11 @@ class Checkup:
             result = ended[name]
             again = [f"next: {result.replay}"] if isinstance(result, Entry) else []
             self.rows.append(Row(name, Status.PROBLEM, f"without faults: {text}{advice}", again))
+        self._add_left_out(prepared, is_named=is_named)
+
+    def _add_left_out(self, prepared: Prepared, *, is_named: bool) -> None:
+        """A workload that fails its trial may just not be meant, if others send all of its requests."""
+        space, trials = prepared.space, prepared.trials
         sent = {request for name in space.workloads for request in workloads.get(name).requests}
         for name, why in (trials.left_out | prepared.skipped).items():
             is_meant = is_named or not sent.issuperset(
@@ -301,7 +309,7 @@ class Checkup:
                 ended = results(pool, partial(next, jobs(), None))  # type: ignore[assignment]
             for job, result in ended:
                 if isinstance(result, Entry):
-                    self._timed += [(job.spec, result.elapsed_s)] if result.verdict == "valid" else []
+                    self._timed.append((job.spec, result.elapsed_s))
                     result.replay = f"splitbrain replay {short_path(Path(job.folder))}"
                 elif result.cut_off:
                     continue
