@@ -6,14 +6,16 @@ inputs:
     description: Arguments of `splitbrain gate`, quoted as in a shell, such as `--system splitbrain/client.py`.
     required: true
   base:
-    description: The commit to compare with. The default is the base of the pull request or merge group.
-    default: ${{ github.event.pull_request.base.sha || github.event.merge_group.base_sha }}
+    description: The commit to compare with. The default is what the pull request or merge group was merged into.
+    default: ${{ github.event.merge_group.base_sha }}
   install:
     description: Arguments of `pip install` for what your files import, such as `-e .` or `-r requirements.txt`.
     default: ""
   root:
-    description: With `true`, run as root and install what network, disk and clock faults of processes need.
-    default: "false"
+    description: >-
+      With `true`, run as root and install what network, disk and clock faults of processes need.
+      The default is `true` on GitHub's own runners, and `false` on others.
+    default: ""
   working-directory:
     description: Your project's directory in the repository.
     default: ""
@@ -21,8 +23,10 @@ inputs:
     description: The version of Python.
     default: "3.13"
   artifact:
-    description: The name of the artifact with the reports. Each gate of a workflow needs its own.
-    default: splitbrain-gate
+    description: >-
+      The name of the artifact with the reports. Each job of a workflow needs its own. The default is
+      `splitbrain-gate`, and `splitbrain-gate-2` for a job's second gate.
+    default: ""
 runs:
   using: composite
   steps:
@@ -33,43 +37,71 @@ runs:
         GATE_ARGS: ${{ inputs.args }}
         GATE_BASE: ${{ inputs.base }}
         GATE_ROOT: ${{ inputs.root }}
+        GATE_ARTIFACT: ${{ inputs.artifact }}
       run: |
         fail() { echo "::error::$1"; exit 254; }
         [ -n "$GATE_ARGS" ] || fail "args: expected the gate's arguments, such as --system FILE"
-        [ -n "$GATE_BASE" ] || fail "base: expected a commit, because this event is not a pull request"
-        [[ $GATE_ROOT =~ ^(true|false)$ ]] || fail "root: expected true or false"
+        [ -n "$GATE_BASE$GITHUB_BASE_REF" ] || fail "base: expected a commit, because this event is not a pull request"
+        [[ $GATE_ROOT =~ ^(true|false|)$ ]] || fail "root: expected true or false"
+        # A job in a container may have no sudo, even on GitHub's runners.
+        if [ -z "$GATE_ROOT" ] && [ "$RUNNER_ENVIRONMENT $RUNNER_OS" = "github-hosted Linux" ] && sudo -n true; then
+          GATE_ROOT=true
+        fi
+        echo >> "$RUNNER_TEMP/splitbrain-uses"
+        uses=$(wc -l < "$RUNNER_TEMP/splitbrain-uses")
+        artifact=splitbrain-gate
+        [ "$uses" -eq 1 ] || artifact+=-$((uses))
         sum=$(cd "$GITHUB_ACTION_PATH" && find . -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum)
-        echo "key=splitbrain-${ImageOS:-}-$RUNNER_ARCH-${sum:0:16}" >> "$GITHUB_OUTPUT"
+        {
+          echo "root=${GATE_ROOT:-false}"
+          echo "artifact=${GATE_ARTIFACT:-$artifact}"
+          echo "key=splitbrain-${ImageOS:-}-$RUNNER_ARCH-${sum:0:16}"
+        } >> "$GITHUB_OUTPUT"
     - id: python
       uses: actions/setup-python@v6
       with:
         python-version: ${{ inputs.python-version }}
+    - id: wheel
+      name: Look for a wheel of an earlier gate in this job
+      shell: bash
+      env:
+        WHEEL_KEY: ${{ steps.source.outputs.key }}-${{ steps.python.outputs.python-version }}
+      run: |
+        echo "key=$WHEEL_KEY" >> "$GITHUB_OUTPUT"
+        echo "directory=$RUNNER_TEMP/$WHEEL_KEY" >> "$GITHUB_OUTPUT"
+        if compgen -G "$RUNNER_TEMP/$WHEEL_KEY/*.whl"; then echo "found=true" >> "$GITHUB_OUTPUT"; fi
     - id: cached
       uses: actions/cache/restore@v5
+      if: steps.wheel.outputs.found != 'true'
       with:
-        path: ${{ runner.temp }}/splitbrain-wheel
-        key: ${{ steps.source.outputs.key }}-${{ steps.python.outputs.python-version }}
+        path: ${{ steps.wheel.outputs.directory }}
+        key: ${{ steps.wheel.outputs.key }}
     - name: Compile Splitbrain
-      if: steps.cached.outputs.cache-hit != 'true'
+      if: steps.wheel.outputs.found != 'true' && steps.cached.outputs.cache-hit != 'true'
       shell: bash
-      run: python -m pip wheel --quiet --no-deps --wheel-dir "$RUNNER_TEMP/splitbrain-wheel" "$GITHUB_ACTION_PATH"
+      env:
+        WHEELS: ${{ steps.wheel.outputs.directory }}
+      run: |
+        # The build writes into its source directory, which would change the key.
+        copy=$(mktemp -d "$RUNNER_TEMP/splitbrain-source.XXXXXX")
+        cp -a "$GITHUB_ACTION_PATH/." "$copy"
+        python -m pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$copy"
     - uses: actions/cache/save@v5  # now, because a failed job would not save it
-      if: steps.cached.outputs.cache-hit != 'true'
+      if: steps.wheel.outputs.found != 'true' && steps.cached.outputs.cache-hit != 'true'
       with:
-        path: ${{ runner.temp }}/splitbrain-wheel
-        key: ${{ steps.cached.outputs.cache-primary-key }}
+        path: ${{ steps.wheel.outputs.directory }}
+        key: ${{ steps.wheel.outputs.key }}
     - name: Install programs for faults
-      if: inputs.root == 'true'
+      if: steps.source.outputs.root == 'true'
       shell: bash
-      run: sudo apt-get update && sudo apt-get install -y fuse3 gcc libc6-dev
+      run: sudo apt-get update && sudo apt-get install -y fuse3 gcc libc6-dev iproute2 iptables
     - name: Install Splitbrain
       shell: bash
       working-directory: ./${{ inputs.working-directory }}
       env:
         GATE_INSTALL: ${{ inputs.install }}
-      run: |
-        wheels=("$RUNNER_TEMP"/splitbrain-wheel/*.whl)
-        xargs python -m pip install --quiet "${wheels[0]}" <<<"$GATE_INSTALL"
+        WHEELS: ${{ steps.wheel.outputs.directory }}
+      run: xargs python -m pip install --quiet "$WHEELS"/*.whl <<<"$GATE_INSTALL"
     - id: gate
       name: Run the gate
       shell: bash
@@ -77,24 +109,45 @@ runs:
       env:
         GATE_ARGS: ${{ inputs.args }}
         GATE_BASE: ${{ inputs.base }}
-        GATE_ROOT: ${{ inputs.root }}
+        GATE_ROOT: ${{ steps.source.outputs.root }}
       run: |
+        rm -f junit.xml summary.md
         # xargs splits at spaces and honours quotes, but expands nothing.
         xargs printf '%s\0' <<<"$GATE_ARGS" > "$RUNNER_TEMP/splitbrain-args"
         mapfile -d '' args < "$RUNNER_TEMP/splitbrain-args"
-        prefix=()
-        [ "$GATE_ROOT" = false ] || prefix=(sudo -E env "PATH=$PATH" "PYTHONPATH=${PYTHONPATH:-}")
+        # The event's base can be older than the commit into which GitHub has merged the pull request.
+        base=origin/$GITHUB_BASE_REF
+        if [ "$GITHUB_EVENT_NAME" = pull_request ] && [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
+        gate=(splitbrain gate --base "${GATE_BASE:-$base}" "${args[@]}" --junit junit.xml --summary summary.md)
+        sudo=()
+        [ "$GATE_ROOT" != true ] || sudo=(sudo)
         echo "directory=$PWD" >> "$GITHUB_OUTPUT"
+        # sudo drops the job's variables, and sudo-rs does even with -E. A pipe also keeps secrets out of its log.
+        set -m  # or the gate and its nodes would ignore SIGINT
+        "${sudo[@]}" bash -c 'mapfile -d "" job && exec env "${job[@]}" "$@"' - "${gate[@]}" < <(env -0) &
+        pid=$!
+        # A runner that cancels a job signals only this shell.
+        stop() { trap '' INT TERM; "${sudo[@]}" bash -c "kill $pid" || true; wait "$pid" || true; }
+        trap stop INT TERM
         code=0
-        "${prefix[@]}" splitbrain gate --base "$GATE_BASE" "${args[@]}" --junit junit.xml --summary summary.md || code=$?
+        wait "$pid" || code=$?
         [ ! -f summary.md ] || cat summary.md >> "$GITHUB_STEP_SUMMARY"
         exit "$code"
+    - name: Pack the nodes' data, whose names an artifact may not accept
+      if: always() && steps.gate.outputs.directory != ''
+      shell: bash
+      working-directory: ./${{ inputs.working-directory }}
+      run: |
+        [ -d store ] || exit 0
+        find store -path '*/nodes/*/data' -prune -print0 | tar -cSf store/node-data.tar --null -T - || true
     - uses: actions/upload-artifact@v6
       if: always() && steps.gate.outputs.directory != ''
       with:
-        name: ${{ inputs.artifact }}
+        name: ${{ steps.source.outputs.artifact }}
         path: |
           ${{ steps.gate.outputs.directory }}/junit.xml
           ${{ steps.gate.outputs.directory }}/summary.md
           ${{ steps.gate.outputs.directory }}/store/
           !${{ steps.gate.outputs.directory }}/store/**/latest
+          !${{ steps.gate.outputs.directory }}/store/**/nodes/*/data
+          !${{ steps.gate.outputs.directory }}/store/**/*[":<>|*?]*

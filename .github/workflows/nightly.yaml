@@ -42,3 +42,4 @@ jobs:
           path: |
             store/
             !store/**/latest
+            !store/**/*[":<>|*?]*

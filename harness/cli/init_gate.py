@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import NamedTuple
 
-from harness.cli.init_templates import INSTALLED
+from harness.cli.init_templates import INSTALLED, publishing
 from harness.errors import UsageError
 
 FILE = ".github/workflows/splitbrain-gate.yaml"
@@ -31,20 +31,16 @@ jobs:
         with:
           python-version: "3.13"
 {steps}\
-      - run: >-
-          {prefix}splitbrain gate --base "origin/$GITHUB_BASE_REF" {flags}
-          --junit junit.xml --summary summary.md
-      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always() && hashFiles('summary.md') != ''
-      - uses: actions/upload-artifact@v6
-        if: always()
-        with:
-          name: splitbrain-gate
-          path: |
-            junit.xml
-            store/
-            !store/**/latest
-"""
+      - run: |
+          # Compare with the commit into which GitHub has merged the pull request.
+          base=origin/$GITHUB_BASE_REF
+          if [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
+          {prefix}splitbrain gate --base "$base" {flags} --junit junit.xml --summary summary.md
+{publishing}"""
+AS_ROOT = """\
+# sudo drops the job's variables, so they reach the gate through a pipe.
+          exec < <(env -0) sudo bash -c 'mapfile -d "" job && exec env "${job[@]}" "$@"' - \\
+            """
 
 
 class Kind(NamedTuple):
@@ -52,7 +48,8 @@ class Kind(NamedTuple):
 
     minutes: int
     steps: str
-    prefix: str = ""
+    prefix: str = "exec "
+    """With ``exec``, the gate itself gets the signal that cancels a job."""
 
 
 PROTOCOL = Kind(
@@ -77,7 +74,7 @@ PROCESSES = Kind(
       - run: pip install "$SPLITBRAIN"
       # Also install your compiler, and what the client file imports. Network faults need root.
 """,
-    'sudo -E env "PATH=$PATH" "PYTHONPATH=$PYTHONPATH" ',  # sudo drops both, even with -E
+    AS_ROOT,
 )
 
 
@@ -110,7 +107,8 @@ def workflow(kind: Kind, **flags: str | None) -> dict[str, str]:
     for word in words:
         if not word.isprintable() or "${{" in word:
             raise UsageError(f"init: {word!r}: expected one line without a GitHub expression")
-    return {FILE: WORKFLOW.format(installed=INSTALLED, flags=shlex.join(words), **kind._asdict())}
+    parts = {"installed": INSTALLED, "flags": shlex.join(words), "publishing": publishing("splitbrain-gate")}
+    return {FILE: WORKFLOW.format(**parts, **kind._asdict())}
 
 
 def of_existing(

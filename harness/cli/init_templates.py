@@ -122,6 +122,30 @@ criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the bac
 INSTALLED = "./splitbrain/splitbrain-0.9.0-py3-none-any.whl"
 """a placeholder in the workflow, which is replaced by what pip has to install (harness/cli/installed.py)"""
 
+
+def publishing(artifact: str) -> str:
+    """Return the last steps of a workflow, which show the summary and upload the reports."""
+    return f"""\
+      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
+        if: always() && hashFiles('summary.md') != ''
+      - name: Pack the nodes' data, whose names an artifact may not accept
+        if: always()
+        run: |
+          [ -d store ] || exit 0
+          find store -path '*/nodes/*/data' -prune -print0 | tar -cSf store/node-data.tar --null -T - || true
+      - uses: actions/upload-artifact@v6
+        if: always()
+        with:
+          name: {artifact}
+          path: |
+            junit.xml
+            store/
+            !store/**/latest
+            !store/**/nodes/*/data
+            !store/**/*[":<>|*?]*
+"""
+
+
 WORKFLOW = f"""\
 # Runs the campaign on every push. SPLITBRAIN is a pip requirement: git+https://..., or a local wheel.
 name: splitbrain
@@ -142,18 +166,8 @@ jobs:
           cache: pip
           cache-dependency-path: .github/workflows/splitbrain.yaml
       - run: pip install "$SPLITBRAIN"
-      - run: splitbrain run splitbrain/campaign.yaml --junit junit.xml --summary summary.md
-      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always()
-      - uses: actions/upload-artifact@v6
-        if: always()
-        with:
-          name: splitbrain
-          path: |
-            junit.xml
-            store/
-            !store/**/latest
-"""
+      - run: exec splitbrain run splitbrain/campaign.yaml --junit junit.xml --summary summary.md
+{publishing("splitbrain")}"""
 
 WORKLOAD = '''\
 """Clients claim names. Each name can be claimed only once, and keeps its owner."""

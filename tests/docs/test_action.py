@@ -1,46 +1,236 @@
-"""The GitHub action hands its inputs to the gate as data, and passes on the gate's result."""
+"""The GitHub action and the generated workflow, executed step by step as a runner would."""
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
+import shutil
+import signal
+import tarfile
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
 import yaml
 
+from harness.cli.init_gate import FILE
+from harness.storage.gate_sources import read_sources
 from tests.docs import pages
+from tests.docs.runner import Runner
+from tests.harness.gating.projects import git
+
+pytestmark = pytest.mark.needs("git")
 
 ACTION = yaml.safe_load((pages.DOCS.parent / "action.yml").read_text())
+ECHO = 'printf "%s\\n" "$@" > summary.md'
+SHORT = (
+    "--system splitbrain/client.py --nodes 1 --workload register --nemesis kill:one --minutes 0.1 --time-limit 1 "
+    "--rate 30 --recovery-s 2 --clusters 2 --seed 1 --tolerance 1000"
+)
 
 
-def run_step(name: str, directory: Path, **inputs: str) -> subprocess.CompletedProcess[str]:
-    [script] = [step["run"] for step in ACTION["runs"]["steps"] if step.get("id") == name]
-    inputs = {"args": "--system raft", "base": "main", "root": "false"} | inputs
-    env = {f"GATE_{key.upper()}": value for key, value in inputs.items()}
-    env |= {"PATH": f"{directory}:{os.environ['PATH']}", "RUNNER_TEMP": ".", "GITHUB_ACTION_PATH": "."}
-    env |= {"GITHUB_OUTPUT": "output", "GITHUB_STEP_SUMMARY": "shown"}
-    command = ["bash", "-eo", "pipefail", "-c", script]
-    return subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, check=False)
+@pytest.fixture
+def origin(tmp_path) -> Path:
+    git(tmp_path, "init", "--quiet", "--initial-branch=main", "origin")
+    commit(tmp_path / "origin", {"README.md": "first"})
+    return tmp_path / "origin"
+
+
+def commit(repository: Path, files: dict[str, str]) -> str:
+    for name, text in files.items():
+        (repository / name).write_text(text)
+    git(repository, "add", "--all")
+    git(repository, "commit", "--quiet", "--allow-empty", "--message=change")
+    return git(repository, "rev-parse", "HEAD")
+
+
+def job_for(origin: Path, change: dict[str, str], meanwhile: dict[str, str], **variables: str) -> Runner:
+    """Open a pull request, let main move on, and check out their merge. Main then moves once more."""
+    git(origin, "checkout", "--quiet", "-b", "change")
+    commit(origin, change)
+    git(origin, "checkout", "--quiet", "main")
+    commit(origin, meanwhile)
+    workspace = origin.with_name("ci") / "workspace"
+    git(origin, "clone", "--quiet", ".", str(workspace))
+    git(workspace, "checkout", "--quiet", "--detach")
+    git(workspace, "merge", "--quiet", "--no-ff", "--message=merge", "origin/change")
+    commit(origin, {"later.txt": ""})
+    git(workspace, "fetch", "--quiet")
+    return Runner(workspace.parent, workspace, GITHUB_SHA=git(workspace, "rev-parse", "HEAD"), **variables)
+
+
+@pytest.fixture
+def job(origin) -> Runner:
+    """A job whose `splitbrain` only writes its arguments into the summary."""
+    runner = job_for(origin, {"README.md": "second"}, {"other.c": ""})
+    runner.add_program("tools/splitbrain", ECHO)
+    return runner
+
+
+def generated_steps(call, *flags: str) -> list[dict]:
+    assert call("init", *flags).code == 0
+    steps = yaml.safe_load(Path(FILE).read_text())["jobs"]["gate"]["steps"]
+    return [step for step in steps if not step.get("run", "").startswith("pip ")]
 
 
 @pytest.mark.parametrize("code", [0, 1, 2])
-def test_the_gate_gets_its_arguments_and_decides(tmp_path, code):
-    gate = tmp_path / "splitbrain"
-    gate.write_text(f'#!/bin/sh\nprintf "%s\\n" "$@" > summary.md\nexit {code}\n')
-    gate.chmod(0o755)
-    assert run_step("gate", tmp_path, args="--build 'make kv'\n--arg $(pwd)").returncode == code
-    shown = (tmp_path / "shown").read_text().splitlines()
-    assert shown[:7] == ["gate", "--base", "main", "--build", "make kv", "--arg", "$(pwd)"]
+def test_the_gate_gets_its_arguments_and_decides(job, code):
+    job.add_program("tools/splitbrain", f"{ECHO}; exit {code}")
+    assert job.use(ACTION, args="--build 'make kv'\n--arg $(pwd)", base="v1") == code
+    assert job.page.read_text().splitlines()[:7] == [
+        "gate",
+        "--base",
+        "v1",
+        "--build",
+        "make kv",
+        "--arg",
+        "$(pwd)",
+    ]
 
 
 @pytest.mark.parametrize(("name", "value"), [("args", ""), ("base", ""), ("root", "yes")])
-def test_a_bad_input_is_named(tmp_path, name, value):
-    assert run_step("source", tmp_path).returncode == 0
-    done = run_step("source", tmp_path, **{name: value})
-    assert done.returncode == 254
-    assert done.stdout.startswith(f"::error::{name}:")
+def test_a_bad_input_is_named(job, name, value):
+    job.variables["GITHUB_BASE_REF"] = ""
+    assert job.use(ACTION, **{"args": "-v", "base": "main", name: value}) == 254
+    assert job.printed.startswith(f"::error::{name}:")
+
+
+@pytest.mark.parametrize("is_action", [True, False])
+def test_the_base_is_what_was_merged_even_if_its_branch_was_rewritten(job, call, is_action):
+    steps = generated_steps(call, "--bin", "./kv")
+
+    def base() -> str:
+        assert (job.use(ACTION, args="-v") if is_action else job.execute(steps, {})) == 0, job.printed
+        job.artifacts.clear()
+        return git(job.workspace, "merge-base", "HEAD", job.page.read_text().splitlines()[2])
+
+    merged, fork = git(job.workspace, "rev-parse", "HEAD^", "HEAD^^").split()
+    assert base() == merged
+    git(job.workspace, "update-ref", "refs/remotes/origin/main", fork)
+    assert base() == merged
+    git(job.workspace, "checkout", "--quiet", "origin/change")  # a job may check out the branch itself
+    commit(job.workspace, {})
+    assert base() == fork
+
+
+@pytest.mark.parametrize("is_action", [True, False])
+def test_all_variables_pass_through_sudo_but_not_its_log(job, call, is_action):
+    own = {
+        "HOME": "/home/runner",
+        "TOKEN": "two\nlines = 'secret'",
+        "LD_LIBRARY_PATH": "/jdk",
+        "my-name": "1",
+    }
+    job.variables |= own
+    job.add_program("tools/splitbrain", "env -0 > summary.md")
+    code = (
+        job.use(ACTION, args="-v") if is_action else job.execute(generated_steps(call, "--bin", "./kv"), {})
+    )
+    assert code == 0, job.printed
+    seen = dict(entry.split("=", 1) for entry in job.page.read_text().split("\0") if entry)
+    assert own.items() <= seen.items()
+    assert "splitbrain gate" in job.log.read_text()
+    assert "secret" not in job.log.read_text()
+
+
+@pytest.mark.parametrize(
+    ("runner", "root", "has_sudo", "is_root"),
+    [
+        ("github-hosted", "", True, True),
+        ("github-hosted", "false", True, False),
+        ("github-hosted", "", False, False),
+        ("self-hosted", "", True, False),
+        ("self-hosted", "true", True, True),
+    ],
+)
+def test_root_is_the_default_only_on_githubs_runners(job, runner, root, has_sudo, is_root):
+    job.variables["RUNNER_ENVIRONMENT"] = runner
+    if not has_sudo:
+        job.add_program("tools/sudo", "exit 127")
+    assert job.use(ACTION, args="-v", root=root) == 0, job.printed
+    assert ("splitbrain gate" in job.log.read_text()) == is_root
+    assert ("fuse3" in job.log.read_text()) == is_root
+
+
+def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
+    assert job.use(ACTION, args="-v") == 0
+    job.add_program("tools/splitbrain", "exit 254")
+    assert job.use(ACTION, args="-v") == 254
+    assert not job.page.read_text()
+    assert job.log.read_text().count("pip wheel") == 1
+    assert list(job.artifacts) == ["splitbrain-gate", "splitbrain-gate-2"]
+
+
+@pytest.mark.parametrize("root", ["true", "false"])
+@pytest.mark.parametrize("name", ["INT", "TERM"])
+def test_a_cancelled_step_stops_the_gate_and_shows_its_summary(job, root, name):
+    reporting = "trap 'sleep 0.2; echo stopped > summary.md; exit 130' TERM"
+    waiting = "for _ in $(seq 600); do sleep 0.05; done"
+    job.add_program("tools/splitbrain", f"{reporting}; sleep 0.2; kill -{name} $PPID; {waiting}")
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell cannot trap an ignored signal
+    try:
+        assert job.use(ACTION, args="-v", root=root) != 0
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert job.page.read_text() == "stopped\n"
+
+
+@pytest.mark.parametrize("is_action", [True, False])
+def test_the_artifact_has_no_name_that_github_rejects(job, call, is_action):
+    node = "store/gate/a/b/nodes/n0"
+    job.add_program("tools/splitbrain", f"mkdir -p {node}/data; touch {node}/{{data/a:b,c:d,stderr.log}}")
+    steps = generated_steps(call, "--bin", "./kv")
+    assert (job.use(ACTION, args="-v") if is_action else job.execute(steps, {})) == 0, job.printed
+    artifact = job.artifacts["splitbrain-gate"]
+    assert (artifact / node / "stderr.log").is_file()
+    with tarfile.open(artifact / "store/node-data.tar") as packed:
+        assert f"{node}/data/a:b" in packed.getnames()
+
+
+@pytest.mark.nightly
+def test_a_failure_in_ci_replays_on_a_laptop(origin, call, tmp_path, monkeypatch):
+    """The change breaks every write only together with what has reached main since it was opened."""
+    with chdir(origin):
+        call("init")
+    example = origin / "splitbrain/service.py"
+    service = example.read_text().replace("{folder}/journal", "{folder}/journal:1")
+    example.unlink()
+    service = service.replace("data[self.path] = value", "data[self.path] = value + ERROR")
+    build = 'cat a.txt b.txt service.txt > splitbrain/service.py && test "$FEATURES" = wal'
+    ignored = "__pycache__/\nservice.py\n"
+    commit(origin, {".gitignore": ignored, "service.txt": service, "a.txt": "", "b.txt": "ERROR = 0\n"})
+    merged = {"b.txt": "ERROR = globals().get('OFFSET', 0)\n"}
+    job = job_for(origin, {"a.txt": "OFFSET = 1000\n"}, merged, FEATURES="wal")
+    (job.workspace / "credentials.json").write_text("hunter2")
+    gate = f"{SHORT} --build '{build}'"
+
+    assert job.use(ACTION, args=gate) == 1, job.printed
+    page = job.page.read_text()
+    assert git(job.workspace, "rev-parse", "HEAD^")[:10] in page
+    run = re.findall(r"splitbrain replay (\w+)", page)[0]
+    assert job.execute([{"run": f"splitbrain replay {run}"}], {}) == 1  # this run keeps its node's data
+    assert job.use(ACTION, args="--system missing.py") == 254
+    assert "missing.py" in job.page.read_text()
+    assert "splitbrain replay" not in job.page.read_text()
+
+    laptop = tmp_path / "laptop"
+    git(origin, "clone", "--quiet", ".", str(laptop))
+    shutil.copytree(job.artifacts["splitbrain-gate-2"], laptop, dirs_exist_ok=True)
+    shutil.rmtree(job.top)
+    with tarfile.open(laptop / "store/node-data.tar") as packed:
+        assert any(name.endswith("/journal:1") for name in packed.getnames())
+    [sources] = laptop.glob("store/gate/*/*/sources.json")
+    assert list(read_sources(sources.parent).changed) == ["a.txt"]
+    monkeypatch.chdir(laptop)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "empty"))
+
+    without_variable = call("replay", run)
+    assert without_variable.code == 254
+    assert build in without_variable.out
+    monkeypatch.setenv("FEATURES", "wal")
+    replayed = call("replay", run)
+    assert replayed.code == 1, replayed
+    assert "credentials.json" in replayed.out
+    assert not git(laptop, "status", "--porcelain", "--untracked-files=no")
 
 
 def test_the_manual_lists_the_inputs():

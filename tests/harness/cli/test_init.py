@@ -132,4 +132,6 @@ def test_the_workflow_of_a_subdirectory_is_in_the_root(call, flags):
         "services/store/junit.xml",
         "services/store/store/",
         "!services/store/store/**/latest",
+        "!services/store/store/**/nodes/*/data",
+        '!services/store/store/**/*[":<>|*?]*',
     ]

@@ -334,7 +334,7 @@ def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
     steps = yaml.safe_load(Path(FILE).read_text())["jobs"]["gate"]["steps"]
     [command] = [step["run"] for step in steps if "--base" in step.get("run", "")]
     assert all(flag in command for flag in flags)
-    assert command.startswith("sudo") == as_root
+    assert (" sudo " in command) == as_root
 
 
 def test_only_what_splitbrain_wrote_into_the_store_is_no_change(project):

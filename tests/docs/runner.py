@@ -1,0 +1,154 @@
+"""Executes the steps of an action or a workflow as GitHub's runner does.
+
+What would reach the network or need privileges has a stand-in: `sudo`, `apt-get`, pip and GitHub's own actions.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Any
+
+SUDO = """\
+while [[ $1 == -* ]]; do shift; done
+echo "$*" >> {log}
+exec env -i PATH={path} HOME=/root "$@"
+"""
+"""like sudo-rs, it ignores -E"""
+PYTHON = """\
+echo "$*" >> {log}
+if [ "$3" = wheel ]; then mkdir -p "$7" "$8/build" && touch "$7/splitbrain.whl" "$8/build/$RANDOM"; fi
+"""
+REJECTED = re.compile(r'[":<>|*?\r\n]')
+"""upload-artifact fails if a path has one of these"""
+
+
+class Runner:
+    """One job in the repository ``workspace``. ``top`` receives everything else."""
+
+    def __init__(self, top: Path, workspace: Path, **variables: str) -> None:
+        self.top, self.workspace = top, workspace
+        self.artifacts: dict[str, Path] = {}
+        self.page = top / "page"
+        self.log = top / "log"
+        """the commands that the stand-ins got"""
+        self.printed = ""
+        for name in ("temp", "action", "tools", "system"):
+            (top / name).mkdir(parents=True)
+        self.log.touch()
+        (top / "action/setup.py").touch()
+        path = f"{top}/system:{os.environ['PATH']}"
+        self.add_program("tools/sudo", SUDO.format(log=self.log, path=path))
+        self.add_program("tools/python", PYTHON.format(log=self.log))
+        self.add_program("tools/splitbrain", f'exec {sys.executable} -P -m harness.cli "$@"')
+        self.add_program("system/apt-get", "")
+        self.variables = {
+            **os.environ,
+            "PATH": f"{top}/tools:{path}",
+            "XDG_CACHE_HOME": str(top / "cache"),
+            "RUNNER_TEMP": str(top / "temp"),
+            "RUNNER_OS": "Linux",
+            "RUNNER_ENVIRONMENT": "github-hosted",
+            "GITHUB_ACTION_PATH": str(top / "action"),
+            "GITHUB_EVENT_NAME": "pull_request",
+            "GITHUB_BASE_REF": "main",
+            "GITHUB_SHA": "",
+            "GITHUB_OUTPUT": str(top / "output"),
+            "GITHUB_STEP_SUMMARY": str(self.page),
+            **variables,
+        }
+        self.variables.pop("SPLITBRAIN_STORE", None)
+
+    def add_program(self, name: str, script: str) -> None:
+        (self.top / name).write_text(f"#!{shutil.which('bash')}\n{script}\n")
+        (self.top / name).chmod(0o755)
+
+    def use(self, action: Mapping[str, Any], **inputs: str) -> int:
+        """Execute a composite action, and return the exit code of its first failed step."""
+        defaults = {name: _expanded(one.get("default", ""), {}) for name, one in action["inputs"].items()}
+        values = {f"inputs.{name}": value for name, value in (defaults | inputs).items()}
+        return self.execute(action["runs"]["steps"], values)
+
+    def execute(self, steps: Sequence[Mapping[str, Any]], values: dict[str, str]) -> int:
+        self.page.write_text("")
+        self.printed = ""
+        code = 0
+        for step in steps:
+            condition = step.get("if", "")
+            if (code and "always()" not in condition) or not self._holds(condition, values):
+                continue
+            if "run" in step:
+                own = self._run(step, values)
+                code = code or own
+            elif step["uses"].startswith("actions/upload-artifact@"):
+                self._upload(*(_expanded(step["with"][key], values) for key in ("name", "path")))
+        return code
+
+    def _holds(self, condition: str, values: Mapping[str, str]) -> bool:
+        for clause in filter(None, condition.split(" && ")):
+            if clause == "always()":
+                continue
+            name, operator, quoted = clause.split()
+            hashed = re.fullmatch(r"hashFiles\('(.*)'\)", name)
+            value = "hash" * (self.workspace / hashed[1]).exists() if hashed else values.get(name, "")
+            if (value == quoted.strip("'")) != (operator == "=="):
+                return False
+        return True
+
+    def _run(self, step: Mapping[str, Any], values: dict[str, str]) -> int:
+        output = self.top / "output"
+        output.write_text("")
+        own = {name: _expanded(value, values) for name, value in step.get("env", {}).items()}
+        done = subprocess.run(
+            ["bash", "-eo", "pipefail", "-c", step["run"]],
+            cwd=self.workspace / _expanded(step.get("working-directory", ""), values),
+            env=self.variables | own,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        self.printed += done.stdout
+        for line in output.read_text().splitlines():
+            name, _, value = line.partition("=")
+            values[f"steps.{step['id']}.outputs.{name}"] = value
+        return done.returncode
+
+    def _upload(self, name: str, patterns: str) -> None:
+        assert name not in self.artifacts
+        self.artifacts[name] = self.top / "artifacts" / name
+        for file in _selected(self.workspace, patterns.splitlines()):
+            assert not REJECTED.search(str(file)), file
+            (self.artifacts[name] / file).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(self.workspace / file, self.artifacts[name] / file)
+
+
+def _expanded(text: str, values: Mapping[str, str]) -> str:
+    return re.sub(r"\$\{\{ (\S+) \}\}", lambda found: values.get(found[1], ""), text)
+
+
+def _selected(workspace: Path, patterns: Sequence[str]) -> Iterator[Path]:
+    """Yield the files whose last matching pattern is no exclusion. Links are followed, and hidden files left out."""
+    for directory, _, names in os.walk(workspace, followlinks=True):
+        for path in (Path(directory, name) for name in names):
+            matching = [one for one in patterns if _matches((workspace / one.lstrip("!")).parts, path.parts)]
+            file = path.relative_to(workspace)
+            is_hidden = any(part.startswith(".") for part in file.parts)
+            if matching and not matching[-1].startswith("!") and not is_hidden:
+                yield file
+
+
+def _matches(pattern: Sequence[str], path: Sequence[str]) -> bool:
+    """A pattern also matches all that is below a directory."""
+    if not pattern or not path:
+        return not pattern
+    if pattern[0] == "**":
+        return _matches(pattern[1:], path) or _matches(pattern, path[1:])
+    return fnmatchcase(path[0], pattern[0]) and _matches(pattern[1:], path[1:])

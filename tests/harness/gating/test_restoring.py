@@ -1,0 +1,148 @@
+"""A gate's runs are repeated with the files that it tested, wherever the store is."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from harness.errors import UsageError
+from harness.gating.real.subject import Choices
+from harness.gating.recording import recorded
+from harness.gating.restoring import restored
+from harness.gating.scope import scope_of
+from harness.planning.spec import RunSpec
+from harness.running.replay import load_spec
+from harness.storage.gate_sources import SOURCES_FILE
+from tests.command_line import refused
+from tests.harness.gating.projects import CORRECT, PROTOCOL, Project, git
+
+pytestmark = pytest.mark.needs("git")
+
+
+@pytest.fixture
+def ci(tmp_path, call, monkeypatch) -> Project:
+    (tmp_path / "ci").mkdir()
+    monkeypatch.chdir(tmp_path / "ci")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    return Project(tmp_path / "ci", call)
+
+
+def move_to_a_laptop(ci: Project, monkeypatch) -> Path:
+    """Keep only the commits and the store."""
+    laptop = ci.root.with_name("laptop")
+    git(ci.root, "clone", "--quiet", ".", str(laptop))
+    shutil.move(ci.root / "store", laptop)
+    monkeypatch.chdir(laptop)
+    shutil.rmtree(ci.root)
+    shutil.rmtree(os.environ["XDG_CACHE_HOME"])
+    return laptop
+
+
+def record(build: str) -> Path:
+    """Record the working tree as a gate does, and return a run that upgrades to it. The gate is its parent."""
+    store = Path("store").absolute()
+    scope = scope_of("main", [RunSpec(bin="./kv", env="process")], build, Choices(), [store], print)
+    run = store / "gate/base/20270101T000000Z-1/run"
+    run.mkdir(parents=True)
+    (store / ".gitignore").write_text("*")
+    [subject] = scope.subjects
+    spec = {"bin": "./kv", "env": "process", "version": subject.marked_version or subject.spec.version}
+    spec |= {"upgrade_from": subject.base, "made_by": {"folder": str(Path.cwd())}}
+    with recorded(scope, [store], run.parent):
+        (run / "run.yaml").write_text(json.dumps(spec))
+    return run.relative_to(Path.cwd())
+
+
+def restore(run: Path) -> tuple[Path, Path, Path]:
+    """Return the builds of the change and of the base, and the working directory."""
+    with restored(run, run.parent.resolve(), print):
+        spec, made_by = load_spec(run)
+    return Path(spec.version), Path(spec.upgrade_from), Path(made_by["folder"])
+
+
+def test_a_protocols_failure_replays_and_shrinks_without_the_change(ci, call, monkeypatch, tmp_path):
+    ci.commit(CORRECT)
+    ci.edit(PROTOCOL)
+    failed = ci.gate("--minutes=0.2")
+    assert failed.code == 1, failed
+    [run] = re.findall(r"next: splitbrain replay (\w+)", failed.out)
+    ci.edit(CORRECT)
+    assert "files changed" in call("replay", run).out  # where the gate ran, a replay tests a fix
+    laptop = move_to_a_laptop(ci, monkeypatch)
+    replayed = call("replay", run)
+    assert replayed.code == 1, replayed
+    assert re.search("(?m)^identical", replayed.out)
+    assert "files changed" not in replayed.out
+    assert call("shrink", run, "--jobs=1", "--minutes=0.05").code in (0, 2)
+
+    monkeypatch.chdir(tmp_path)
+    refused(call("replay", run, "--store", str(laptop / "store")), "git fetch")
+
+    monkeypatch.chdir(laptop)
+    [sources] = laptop.glob(f"store/gate/*/2*/{SOURCES_FILE}")
+    sources.write_text('{"format": 2}')
+    refused(call("replay", run), SOURCES_FILE)
+    sources.unlink()  # as in a store of 0.8.0
+    Path("protocol.py").write_text(PROTOCOL)
+    assert call("replay", run).code == 1
+
+
+def test_every_kind_of_change_is_restored(ci, monkeypatch):
+    Path("was-directory").mkdir()
+    others = {"kv": "1", "deleted": "", "was-directory/x": "", "was-file": "", ".gitignore": ".env\n"}
+    ci.commit("", **others)
+    ci.edit("print(1)\n")
+    git(".", "rm", "--quiet", "-r", "deleted", "was-directory", "was-file")
+    Path("was-file").mkdir()
+    odd = os.fsdecode(b"was-file/a:\xff")
+    for name in ("was-directory", odd):
+        Path(name).write_bytes(b"\0\xff")
+    Path("link").symlink_to("kv")
+    Path("kv").chmod(0o755)
+    git(".", "add", "--all")
+    Path("token").write_text("secret")
+    run = record("cp kv made")
+    laptop = move_to_a_laptop(ci, monkeypatch)
+    (laptop / ".env").write_text("A=1")
+    new, old, directory = restore(run)
+    assert (new / "was-directory").read_bytes() == (new / odd).read_bytes() == b"\0\xff"
+    assert (new / "link").readlink() == Path("kv")
+    assert (new / "protocol.py").read_text() == "print(1)\n"
+    assert [(tree / "made").stat().st_mode & 0o100 for tree in (old, new)] == [0, 0o100]
+    assert [(tree / "deleted").exists() for tree in (old, new, directory)] == [True, False, False]
+    assert not (new / "token").exists()
+    assert (directory / ".env").read_text() == "A=1"
+
+
+def test_a_deleted_cache_is_built_again_from_the_recorded_files(ci, capfd):
+    ci.commit("", kv="1")
+    Path("kv").write_text("2")
+    run = record("cp kv made")
+    Path("kv").write_text("3")
+    restore(run)
+    assert "cp kv made" not in capfd.readouterr().out
+    shutil.rmtree(os.environ["XDG_CACHE_HOME"])
+    new, old, directory = restore(run)
+    assert "cp kv made" in capfd.readouterr().out
+    assert [(tree / "made").read_text() for tree in (old, new)] == ["1", "2"]
+    assert directory == ci.root
+
+
+@pytest.mark.parametrize("name", ["../../../../outside", "up/outside", ".git/config", "{}/outside"])
+def test_a_recorded_name_cannot_leave_the_tree(ci, monkeypatch, tmp_path, name):
+    Path("up").symlink_to(tmp_path)
+    ci.commit("", kv="1")
+    Path("kv").write_text("2")
+    run = record("cp kv made")
+    move_to_a_laptop(ci, monkeypatch)
+    sources = json.loads((run.parent / SOURCES_FILE).read_text())
+    sources["changed"][name.format(tmp_path)] = sources["changed"]["kv"]
+    (run.parent / SOURCES_FILE).write_text(json.dumps(sources))
+    with pytest.raises(UsageError, match="name of a file"):
+        restore(run)
+    assert not (tmp_path / "outside").exists()
