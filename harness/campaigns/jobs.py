@@ -126,8 +126,8 @@ def make(job: Job, folder: Path) -> Entry:
         entry.use = _whole_use(outcome, reaped_cpu_s() - before_s)
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
-    if entry.verdict == "invalid" and not spec.simulated and (opening := opening_of(folder)):
-        entry.why = f"{opening} {entry.why}"
+    opening = opening_of(folder) if entry.verdict == "invalid" and not spec.simulated else ""
+    entry.why = f"{opening} {entry.why}".lstrip()
     if entry.verdict != "valid" and (warning := starvation(outcome.summary, outcome.results)):
         entry.why = f"{entry.why} ({warning})"
     if entry.verdict == "valid":
@@ -137,7 +137,7 @@ def make(job: Job, folder: Path) -> Entry:
     entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")
-        entry.meaning = declared.of_signature(entry.sign, outcome.results).meaning
+        entry.meaning = opening.rstrip(".") or declared.of_signature(entry.sign, outcome.results).meaning
         entry.is_liveness = is_late(entry.sign, outcome.results)
         entry.timing = timing_signs(outcome.results)
         if not spec.simulated:

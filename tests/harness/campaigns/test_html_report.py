@@ -98,7 +98,8 @@ def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     odd = {"verdict": "invalid", "sign": "mine:odd", "why": "mine: 3 is odd"}
     page = write(tmp_path, [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd), entry()])
     failed = page[page.index(">Failures<") : page.index("Pass criteria")]
-    assert "</b> (set-full:lost), in 2 runs" in failed
+    assert "</b>, in 2 runs" in failed
+    assert "set-full:lost" in failed
     assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
     assert mentions(failed, "3 is odd</b> (mine:odd)", "1 run", "register under partition, seed 1")
     assert ">Failures<" not in write(tmp_path, [entry()])
