@@ -6,6 +6,7 @@
 - The commands must print each line in a block of ``output``, apart from its numbers and what ``...`` stands for.
 - A tutorial omits nothing, and is its own golden file: the ``output`` that directly follows a block of ``sh`` is all
   that it prints, apart from what varies. ``SPLITBRAIN_UPDATE_GOLDEN=1`` writes the real output into the page.
+- A tutorial's commands that pass print no warning, except for one about a busy machine.
 """
 
 from __future__ import annotations
@@ -30,11 +31,12 @@ STEP = re.compile(rf"{COMMANDS.pattern}(?:\n\n{OUTPUT.pattern})?", re.MULTILINE 
 NUMBER = r"\d+([,.]\d+)*"
 PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
 """a command of ours that needs no shell"""
+BUSY_MACHINE = r"(?m)^warning\b.*(overloaded| s late|CPU|little was tested).*\n"
 REAL_RUNS = {
     r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
     r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",
     r"(?m)^(Effect|Details|Cause|Faults|Log|Also): .*\n": "",
-    r"(?m)^warning\b.*(overloaded| s late|CPU|little was tested).*\n": "",
+    BUSY_MACHINE: "",
     r"\b(run|fault|node|operation|case)s\b": r"\1",
 }
 """what varies on a real cluster: how far a failure shrinks, its proof, the machine's load, and plurals"""
@@ -61,6 +63,11 @@ def is_printed(shown: str, output: str) -> bool:
 
     pattern = ".*".join(re.escape(plain(part)) for part in shown.split("..."))
     return any(re.search(pattern, plain(line)) for line in output.splitlines())
+
+
+def warnings(output: str) -> list[str]:
+    """Return the warnings in a command's output."""
+    return re.findall(r"(?m)^(?:splitbrain: )?warning\b.*", output)
 
 
 def write(page: str, folder: Path) -> None:
@@ -131,6 +138,8 @@ def follow(
             done = _execute(line, folder, call)
             assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
             output += done.out
+            if varying is not None and not code:
+                assert warnings(re.sub(BUSY_MACHINE, "", done.out + done.err)) == [], command
         if varying is not None and is_as_shown:
             _check_whole_output(page, number, output, varying)
         outputs.append(output)

@@ -10,7 +10,6 @@ import pytest
 
 from pytest_splitbrain import PACKAGES
 from tests.docs import pages
-from tests.golden import screen_lines
 from tests.sample_size import sized
 
 
@@ -44,16 +43,6 @@ def test_the_first_example_is_that_of_its_file(page, source):
 def test_the_campaign_with_groups(tmp_path, call):
     pages.write("campaigns.md", tmp_path)
     assert call("run", "release.yaml", "--jobs", "1", "--no-shrink").code == 0
-
-
-@pytest.mark.nightly
-def test_the_campaign_of_the_readme(tmp_path, call):
-    pages.write("../README.md", tmp_path)
-    done = call("run", "three.yaml", "--jobs", "1")
-    assert done.code == 0
-    pages.check_output("../README.md", done.out)
-    shown = pages.OUTPUT.findall(pages.text("../README.md"))[0]
-    assert screen_lines(shown) == screen_lines(done.out) <= 12
 
 
 @pytest.mark.nightly

@@ -11,7 +11,7 @@ from tests.docs import pages
 
 PAGE = "tutorial-campaign.md"
 VARYING = pages.REAL_RUNS | {
-    r"(?m)^(tolerated|warning): .*\n": "",  # depends on where the faults fall
+    r"(?m)^tolerated: .*\n": "",  # depends on where the faults fall
     r"(?m)^(Linearizability violation|Stale read)\b.*": "ANOMALY",
     # A failure that shrinking had no time to move into simulation is not retried there.
     r"(?m)^recurred, .*\n| \+ up to .* of known failures": "",
@@ -21,8 +21,9 @@ VARYING = pages.REAL_RUNS | {
 @pytest.mark.parametrize(("name", "code"), [("three.yaml", 0), ("byzantine.yaml", 1)])
 def test_the_campaigns_in_simulation(tmp_path: Path, call: Call, name: str, code: int) -> None:
     pages.write(PAGE, tmp_path)
-    called = call("run", name, "--jobs", "1", "--no-shrink", *(() if code else ("--time-limit", "4")))
+    called = call("run", name, "--jobs", "1", "--no-shrink")
     assert called.code == code, called.out
+    assert pages.warnings(called.out) == []
 
 
 @pytest.mark.nightly

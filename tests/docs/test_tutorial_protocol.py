@@ -62,6 +62,7 @@ def follow(execute: Callable[[str], Called]) -> None:
                 done = execute(line)
                 assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
                 output = done.out
+                assert code or pages.warnings(done.out + done.err) == [], command
         else:
             assert kind == "output"
             for shown in block.splitlines():
