@@ -79,7 +79,9 @@ class Case(msgspec.Struct, kw_only=True):
         if self.stand_ins is None:
             return self
         operations = Operations(self.history, self.stand_ins.op)
-        results = [*map(self.stand_ins.result, self.results)]
+        indexes = {index for result in self.results for one in result.anomalies for index in one.op_indexes}
+        cited = self.operations.by_index(indexes)
+        results = [self.stand_ins.result(result, cited) for result in self.results]
         return msgspec.structs.replace(self, operations=operations, results=results, stand_ins=None)
 
     @property

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from checkers.history import Op
 from checkers.result import Anomaly, Result
 from harness.diagnosis import prose
+from harness.diagnosis.operations import Operation
 from harness.planning.unusual_data import BALANCE, DAMAGED, READS, SUM, UnusualData
 from nemeses.phrases import mapping
 from workloads import registry as workloads
@@ -113,22 +114,27 @@ class StandIns:
     def _name(self, key: Any) -> str:
         return prose.compact(self.key(key))
 
-    def result(self, result: Result) -> Result:
-        return replace(result, anomalies=[*map(self._anomaly, result.anomalies)])
+    def result(self, result: Result, operations: Mapping[int, Operation]) -> Result:
+        """``operations`` has those that its anomalies cite, by their indexes."""
+        return replace(result, anomalies=[self._anomaly(one, operations) for one in result.anomalies])
 
-    def _anomaly(self, anomaly: Anomaly) -> Anomaly:
-        """A text that may have stand-ins is left out. What a checker takes from the trace has none."""
+    def _anomaly(self, anomaly: Anomaly, operations: Mapping[int, Operation]) -> Anomaly:
+        """A text with a number that the cited operations have as a stand-in is left out. The trace has none."""
         if not anomaly.op_indexes:
             return anomaly
         facts, data = anomaly.facts, dict(anomaly.data)
+        cited = [operations[index] for index in anomaly.op_indexes if index in operations]
+        own = [[op.key, op.value] for one in cited for op in (one.invoke, one.complete) if op]
+        numbers = set(re.findall(r"\d+", prose.compact([facts.key, facts.element, own])))
+
+        def checked(text: str) -> str:
+            return text if numbers.isdisjoint(BARE_NUMBER.findall(text)) else ""
+
         data |= {"key": self.key(facts.key), "element": self.value(facts.element)}
         data["cycle"] = [
-            msgspec.structs.asdict(replace(part, key=self.key(part.key), why=_without_numbers(part.why)))
+            msgspec.structs.asdict(replace(part, key=self.key(part.key), why=checked(part.why)))
             for part in facts.cycle
         ]
-        explanation, summary = _without_numbers(anomaly.explanation), _without_numbers(anomaly.summary)
-        return replace(anomaly, data=data, explanation=explanation, summary=summary)
-
-
-def _without_numbers(text: str) -> str:
-    return "" if BARE_NUMBER.search(text) else text
+        return replace(
+            anomaly, data=data, explanation=checked(anomaly.explanation), summary=checked(anomaly.summary)
+        )

@@ -101,7 +101,7 @@ def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     assert "</b>, in 2 runs" in failed
     assert "set-full:lost" in failed
     assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
-    assert mentions(failed, "3 is odd</b> (mine:odd)", "1 run", "register under partition, seed 1")
+    assert mentions(failed, "3 is odd</b>", "mine:odd", "1 run", "register under partition, seed 1")
     assert ">Failures<" not in write(tmp_path, [entry()])
 
 
