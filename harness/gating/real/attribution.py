@@ -91,7 +91,7 @@ class Attribution(Experiment):
         versions then always fail, and the second one can. Several threads may call this.
         """
         urgency = partial(self._urgency, run, arms)
-        place = Place(run, urgency, pairs=self._runs.pairs_that_fit([run]))
+        place = Place(run, urgency, pairs=1 if run.is_doubtful else self._runs.pairs_that_fit([run]))
         with self._queue.joined(place):
             frequent = self._made_frequent(run, arms)
             cases = super().examine(frequent, arms) if frequent else []

@@ -188,9 +188,13 @@ class Runs:
             raise
 
     def pairs_that_fit(self, ended: Sequence[Outcome]) -> int:
-        """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts."""
+        """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts.
+
+        A failure that a lack of CPU may explain is unsound only on the base, where it would excuse a new one.
+        """
         uses = [run.entry.use for run in ended if isinstance(run, Run) and run.entry and run.entry.use]
-        if len(uses) < len(ended) or any(run.is_doubtful or not run.counts for run in ended):
+        is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
+        if len(uses) < len(ended) or is_base_starved or not all(run.counts for run in ended):
             return 1
         heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
         clusters = SideBySide(

@@ -162,7 +162,9 @@ def test_only_light_pairs_run_at_once(use, pairs):
     runs = Runs(SimpleNamespace(capacity=lambda: 4), Path(), math.inf)
     ended = [Run(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
     assert runs.pairs_that_fit(ended) == pairs
-    assert runs.pairs_that_fit([Run(SPEC, is_doubtful=True, entry=ended[0].entry)]) == 1
+    starved = {"is_doubtful": True, "entry": ended[0].entry}
+    assert runs.pairs_that_fit([Run(RunSpec(nodes=3, upgrade_from="/"), **starved)]) == 1
+    assert runs.pairs_that_fit([Run(RunSpec(nodes=3), **starved)]) == 2
 
 
 def crashed(reason, sign="progress:dead-node"):
