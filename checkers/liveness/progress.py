@@ -256,7 +256,7 @@ class Progress(Running):
         why = (
             "service during faults was not tested, because no fault that left a quorum outlasted the recovery limit "
             f"of {seconds(self._allowance)} (longest: {seconds(longest)}). Give a fault a duration, as in "
-            f"`kill:one:{math.ceil(self._allowance / SECOND) + 2}s`"
+            f"`kill:one:{math.ceil(self._allowance / SECOND) + 4}s`"
         )
         return Result("valid", self.name, why=why, coverage=coverage, reason=SHORT_FAULTS)
 

@@ -12,7 +12,6 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from checkers.liveness.outages import OVERDUE_MIN
 from harness.planning.generated_faults import with_tolerated_drift
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
@@ -29,7 +28,11 @@ from nemeses.schedule import drawable
 TIME_LIMIT_S = 20.0
 """the default length of runs with groups: with the default allowance, half is left for other faults"""
 TIMEOUTS = 4
-"""how many request timeouts the fault on a group lasts beyond the allowance, so that three requests can be overdue"""
+"""how many request timeouts the fault lasts beyond the allowance, so that three requests can be overdue"""
+BUSY_TIMEOUTS = 3
+"""the same with two or more clients for each node, in a system without groups"""
+PERCENT_MAX = 60
+"""the share of a run that the long fault may take, in a system without groups"""
 REMOVING = ("kill", "pause", "partition", "power-loss")
 DEGRADING = ("link", "clock", "disk", "resource")
 CLEAN_SPLITS = ("halves", "random-halves", "majority", "isolated-node", "isolated-leader")
@@ -100,7 +103,7 @@ def long_fault(subject: Subject, aims: Sequence[Aim], stream: Stream) -> Fault |
     spec, choices = subject.spec, _choices(subject, aims)
     if not (choices and spec.long_fault and _leaves_lengths_open(spec)):
         return None
-    if 2 * _length_s(subject) > spec.time_limit:
+    if spec.time_limit < _room_s(subject):
         return None
     family, shape, target = weighted(stream, [(one, max(1, one.shape.weight)) for one in choices])
     length_ms = int(_length_s(subject) * 1000)
@@ -132,16 +135,21 @@ def remedy(subject: Subject) -> Remedy:
         can_plan = bool(choices) and spec.long_fault
         names = (f"{one.family.name}:{one.shape.name}" for one in choices if one.is_clean or one.family.liars)
         name = next(names, "kill:one")
-    if can_plan and _leaves_lengths_open(spec) and 2 * length_s > spec.time_limit:
-        return Remedy("time_limit", math.ceil(2 * length_s))
+    if can_plan and _leaves_lengths_open(spec) and spec.time_limit < _room_s(subject):
+        return Remedy("time_limit", math.ceil(_room_s(subject)))
     return Remedy("nemesis", math.ceil(length_s), name)
 
 
 def _length_s(subject: Subject) -> float:
     """Return the allowance, plus the time in which enough requests to prove an outage are sent and time out."""
     spec = subject.spec
-    timeouts = TIMEOUTS if subject.sut.groups else 1 + math.ceil(OVERDUE_MIN / spec.clients())
-    return allowance_s(subject) + timeouts * spec.op_timeout
+    is_busy = spec.clients() >= 2 * spec.nodes and not subject.sut.groups
+    return allowance_s(subject) + (BUSY_TIMEOUTS if is_busy else TIMEOUTS) * spec.op_timeout
+
+
+def _room_s(subject: Subject) -> float:
+    """Return the shortest time limit with which every seed gets the long fault."""
+    return 100 * _length_s(subject) / (50 if subject.sut.groups else PERCENT_MAX)
 
 
 def _choices(subject: Subject, aims: Sequence[Aim]) -> list[Choice]:

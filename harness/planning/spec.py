@@ -95,7 +95,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """
     long_fault: bool = False
     """End the run with a fault that is long enough to check availability, if no setting says how long faults last.
-    That fault takes at most half of ``time_limit``. Campaigns and ``splitbrain test`` turn this on.
+    That fault takes at most 60 % of ``time_limit``. Campaigns and ``splitbrain test`` turn this on.
     """
     recovery_s: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S", hunt=True)] = None
     """Expected failover time in seconds. Fault durations and liveness timeouts scale with it.

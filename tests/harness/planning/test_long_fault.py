@@ -8,12 +8,14 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
+import splitbrain
 from harness.campaigns.campaign import Campaign, Overrides, plan
 from harness.campaigns.runner import read_state
 from harness.campaigns.single_run import plan_of
 from harness.planning.fields import CAMPAIGN, HUNT, PYTHON, TEST, resolve
 from harness.planning.timeouts import allowance_s
 from harness.running.replay import load_spec
+from splitbrain_loader.names import ROOT
 from tests.command_line import Call
 from tests.sample_size import sized
 from tests.text import mentions
@@ -40,7 +42,7 @@ def test_the_last_fault_outlasts_the_allowance_alone(fields: dict[str, object]) 
         planned = plan_of(resolve({**fields, "seed": seed}, TEST))
         *earlier, last = planned.schedule.faults
         assert last.stop_ms - last.start_ms > 1000 * (allowance_s(planned) + planned.spec.op_timeout)
-        assert last.stop_ms == 1000 * planned.spec.time_limit <= 2 * last.start_ms
+        assert last.stop_ms == 1000 * planned.spec.time_limit <= 2.5 * last.start_ms
         assert max(fault.end_ms for fault in earlier) < last.start_ms
         assert {fault.family for fault in earlier} >= {name.partition(":")[0] for name in planned.nemesis}
         assert len({fault.target for fault in planned.schedule.faults if fault.family == "byzantine"}) <= 1
@@ -103,8 +105,8 @@ KILL = {"start_ms": 500, "stop_ms": 700, "family": "kill", "shape": "one", "targ
     ("fields", "named", "changed"),
     [
         ({"nemesis": "pause:one"}, "`time_limit: 8`", {"time_limit": 8}),
-        ({"nemesis": "pause:one", "interval": 0.5}, "`pause:one:4s`", {"nemesis": "pause:one,pause:one:4s"}),
-        ({"faults": [KILL]}, "4 s", {"faults": [{**KILL, "stop_ms": 4500}], "time_limit": 4.5}),
+        ({"nemesis": "pause:one", "interval": 0.5}, "`pause:one:5s`", {"nemesis": "pause:one,pause:one:5s"}),
+        ({"faults": [KILL]}, "5 s", {"faults": [{**KILL, "stop_ms": 5500}], "time_limit": 5.5}),
     ],
     ids=["time_limit", "nemesis", "faults"],
 )
@@ -113,3 +115,13 @@ def test_the_setting_that_the_warning_names_removes_it(call: Call, fields, named
     out = run(call, **fields)
     assert mentions(out, "warning", "too short", named)
     assert "warning" not in run(call, **fields | changed)
+
+
+@pytest.mark.parametrize("concurrency", ["1n", "2n"])
+@pytest.mark.usefixtures("call")
+def test_the_long_fault_exposes_a_system_that_never_fails_over(concurrency: str) -> None:
+    source = (ROOT / "examples/primary/primary.py").read_text()
+    Path("boaster.py").write_text(source.replace("may_fail=lambda members: 0", "may_fail=lambda members: 1"))
+    fields = {**SMALL, "system": "./boaster.py", "nemesis": "pause:one:n0", "concurrency": concurrency}
+    fields |= {"recovery_s": 0.5, "rate": 20, "long_fault": True}
+    assert {splitbrain.run(**fields, seed=seed).verdict for seed in range(sized(4, 30))} == {"invalid"}
