@@ -22,7 +22,9 @@ T = TypeVar("T")
 # type names in msgspec's error messages -> the wording shown to users
 WORDS = {
     "`str` matching regex '^[1-9][0-9]*n?$'": "a number of clients, or 2n for two per node",
-    "`str` matching regex '^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$'": "a name made of letters, digits, '.', '-' and '_'",
+    "`str` matching regex '^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$'": (
+        "a name of up to 80 ASCII letters, digits, '.', '-' and '_' that begins with a letter or a digit"
+    ),
     "`object | null`": "a mapping",
     "`array | null`": "a list",
     "`object`": "a mapping",

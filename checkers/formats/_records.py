@@ -329,7 +329,9 @@ class _Reader:
                 times.append(time)
                 texts.append((line, record[name]))
         grouped = [(line, text) for line, text in texts if isinstance(text, str) and _GROUPED.fullmatch(text)]
-        if grouped and 0 < sum(type(text) is int for _, text in texts) == len(texts) - len(grouped):
+        integers = sum(type(text) is int for _, text in texts)
+        # Only a time such as 0,250 or 1,5 would show that the comma is a decimal point.
+        if grouped and integers == len(texts) - len(grouped) and (integers or "," in grouped[0][1]):
             fail_at(self._path, grouped[0][0], ambiguous(grouped[0][1]))
         counts = Counter(time.number for time in times)
         for (line, text), (number, _) in zip(texts, times, strict=True):

@@ -77,6 +77,9 @@ __getattr__ = attributes_of(__name__)
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code. It raises nothing."""
+    for name in ("stdout", "stderr"):
+        if getattr(sys, name) is None:  # it was closed, as with `>&-`
+            setattr(sys, name, Path(os.devnull).open("w"))  # noqa: SIM115 (it stays open until the process ends)
     escape_unencodable()
     try:
         return _run(sys.argv[1:] if argv is None else list(argv), owns_process=argv is None)

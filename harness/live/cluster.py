@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
 import time
 from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, suppress
@@ -184,6 +186,8 @@ class LiveCluster(LiveRuntime):
         self.files.on(disk_events.FILE, self._disk_events.poll)
         self._control_id = 0
         self._restarting: set[str] = set()
+        self._has_plain_disk = spec.env == "process"
+        """whether the nodes write to this machine's disk, and no fault has interfered with that yet"""
         """the nodes that have crashed, and that an operator will restart"""
         self._own_clients = {CONTROL}
         """the clients that are the harness itself"""
@@ -401,6 +405,8 @@ class LiveCluster(LiveRuntime):
         by_itself = not member.killing and status is not None and node not in self._roster.leaving
         if by_itself:
             member.end = f"{member.runner.describe_exit()}: {member.channel.last_words()}".rstrip(": ")
+            if self._has_plain_disk and os.strerror(errno.ENOSPC).lower() in member.end.lower():
+                self.fail(OSError(f"{os.strerror(errno.ENOSPC)}: {node} {member.end}"))
         if not self.own:
             text = f"{node} {member.end or 'was killed'}"
             self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._own_clients)
@@ -765,6 +771,7 @@ class LiveCluster(LiveRuntime):
         It is left running if the system promises to recover by itself.
         """
         member = self._members[node]
+        self._has_plain_disk = False
         if self.own:
             await member.machine.set_disk(trouble)
         elif refused := await member.runner.set_disk(trouble):

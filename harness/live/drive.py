@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -27,6 +27,9 @@ Open = Callable[[Subject, Path, Hear], AbstractAsyncContextManager[LiveCluster]]
 """makes a cluster for a run's folder, without starting its members; raises StartError, UsageError"""
 Main = Callable[[LiveCluster], Coroutine[Any, Any, None]]
 
+FILES_PER_NODE, FILES_BESIDE_NODES = 8, 256
+"""how many files the harness may have open"""
+
 _encode = msgspec.json.Encoder().encode
 
 
@@ -47,7 +50,18 @@ def run(
                 cluster.write_used()
         return cluster
 
+    _allow_open_files(FILES_BESIDE_NODES + FILES_PER_NODE * len(subject.spec.node_names()))
     return asyncio.run(whole())
+
+
+def _allow_open_files(count: int) -> None:
+    """Raise the soft limit on open files if it is lower, but no further, because the nodes inherit it."""
+    with suppress(ImportError, OSError, ValueError):  # Windows has no such limit, and macOS may refuse
+        import resource  # noqa: PLC0415
+
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        if 0 <= soft < count:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (count if hard < 0 else min(count, hard), hard))
 
 
 async def either(work: Coroutine[Any, Any, None], failed: asyncio.Future[None]) -> None:

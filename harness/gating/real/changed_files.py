@@ -65,7 +65,8 @@ class ChangedFiles:
         return [
             name
             for name, path in paths.items()
-            if not (self.is_output(path) or compose_upgrades.is_generated_directory(path))
+            if not any(map(path.is_relative_to, (*self._outputs, self._cache)))
+            if not (is_stored(path) or compose_upgrades.is_generated_directory(path))
         ]
 
     def _differs(self, name: str) -> bool:

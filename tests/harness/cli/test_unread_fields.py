@@ -160,6 +160,11 @@ CASES: dict[str, tuple[str, list[int], str]] = {
     "logfmt": ("".join(" ".join(f"{k}={v}" for k, v in r.items()) + "\n" for r in history(1)), [INVALID], ""),
     "decimal commas": (TABLE, [VALID], ""),
     "decimal commas, invalid": (TABLE.replace("get;k;b", "get;k;a"), [INVALID], ""),
+    "commas that may separate thousands": (
+        "client;op;key;value;start;end\n1;put;k;a;1,000;2,000\n2;get;k;a;3,000;4,500\n",
+        [254],
+        "ambiguous",
+    ),
     "a separator line": (f"sep=;\n{TABLE}", [VALID], ""),
     "a title and a total": (f"Monday\n\n{TABLE}3 rows\n", [VALID], ""),
     "thousands or a fraction": ("client;op;value;start;end\n1;put;a;900;1,250\n", [USAGE], "1,250"),

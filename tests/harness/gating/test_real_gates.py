@@ -38,6 +38,15 @@ def test_a_bug_in_a_program_is_stopped(project, call):
     assert mentions(replayed.out, "recorded version")
 
 
+def test_a_change_with_which_no_node_starts_is_told_why(project, call):
+    Path("protocol.py").chmod(0o755)
+    project.commit(NODE)
+    Path("protocol.py").chmod(0o644)
+    called = call("gate", "--base=main", "--bin=./protocol.py", *BRIEF)
+    assert called.code == 1, called
+    assert mentions(called.out, "protocol.py", "execut")
+
+
 def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, call):
     project.commit(NODE.replace('body.get("echo")', '"wrong"'))
     project.edit(NODE)

@@ -65,6 +65,17 @@ def test_all_threads_and_their_children_see_the_offset(tmp_path: Path, offset_s:
     assert ran.returncode == 0
 
 
+@pytest.mark.nightly
+@pytest.mark.needs("cc")
+def test_a_program_with_address_sanitizer_sees_the_offset(tmp_path: Path) -> None:
+    program = tmp_path / "program"
+    flags = ("-fsanitize=address", "-pthread", "-o", program, "-x", "c", "-")
+    subprocess.run(["cc", *flags], input=PROGRAM, check=True)
+    with closing(ShimClock(tmp_path)) as clock:
+        asyncio.run(clock.set(3600 * 10**9, 0))
+        subprocess.run([program, str(int(time.time() + 3600))], env=clock.environment(), check=True)
+
+
 @pytest.mark.needs("faketime", "namespaces")
 @pytest.mark.parametrize(
     ("kind", "script"), [(ShimClock, 'exec "$@"'), (ShimClock, '"$@"; :'), (FakeClock, 'exec "$@"')]
