@@ -148,7 +148,7 @@ def test_a_worker_that_restarts_at_its_address_gets_a_new_copy(cluster):
     job = Batch("directory", os.getcwd, RunSpec())
     with (
         DaskCluster(cluster.scheduler_address) as dask,
-        Copies(dask, partial(Copy, Moves({}), Path("/usr")), print) as copies,
+        Copies(dask, partial(Copy, Moves({"/project": "/usr"}), Path("/usr")), print) as copies,
         CopyPool(copies) as pool,
         Client(cluster.scheduler_address, set_as_default=False) as client,
     ):
@@ -157,7 +157,7 @@ def test_a_worker_that_restarts_at_its_address_gets_a_new_copy(cluster):
         client.wait_for_workers(2)
         assert sorted(client.nthreads()) == addresses
         deadline = time.monotonic() + 120
-        while pool.together([Task(job)], 1) != ["/usr"]:
+        while pool.together([Task(job)], 1) != ["/project"]:
             assert time.monotonic() < deadline
             time.sleep(0.1)
 

@@ -39,12 +39,14 @@ def test_a_bug_in_a_program_is_stopped(project, call):
 
 
 def test_a_change_with_which_no_node_starts_is_told_why(project, call):
-    Path("protocol.py").chmod(0o755)
-    project.commit(NODE)
-    Path("protocol.py").chmod(0o644)
-    called = call("gate", "--base=main", "--bin=./protocol.py", *BRIEF)
+    Path("start").write_text(f'#!/bin/sh\nexec {sys.executable} server.py "$@"\n')
+    Path("start").chmod(0o755)
+    client = f'{CLIENT}\n\ndef command(place):\n    return ["./start", place.address]\n'
+    project.commit("", **{"server.py": SERVER, "client.py": client})
+    Path("start").chmod(0o644)
+    called = call("gate", "--base=main", "--system=client.py", *BRIEF)
     assert called.code == 1, called
-    assert mentions(called.out, "protocol.py", "execut")
+    assert mentions(called.out, "/start", "Permission denied")
 
 
 def test_the_repair_of_a_base_that_fails_without_faults_passes_weakly(project, call):
