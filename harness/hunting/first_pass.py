@@ -157,7 +157,7 @@ def untried_run(space: SearchSpace, tried: Container[str], draws: Stream) -> Pas
     ranks: dict[str, int] = {}
     aims: dict[str, Role] = {}
     for variant in sharing_variants(space):
-        possible = roles_for(space, variant) if _can_share(space, variant) else []
+        possible = roles_for(space, variant) if _is_planned_in_turn(space, (variant,)) else []
         if left := [role for role in possible if aimed_name(variant, role) not in tried]:
             aims[variant] = left[0]
             ranks[variant] = possible.index(left[0])
@@ -225,6 +225,13 @@ def _parsed(variant: str) -> tuple[Family, Shape]:
 def _can_share(space: SearchSpace, name: str) -> bool:
     """Return whether a fault can take turns with others. During an upgrade, none can wait for its turn."""
     return space.base.upgrade_from is None and _is_simple(space, name)
+
+
+def _is_planned_in_turn(space: SearchSpace, names: Sequence[str]) -> bool:
+    """Return whether a run has these faults one by one. Otherwise its schedule is random, and aims at no role."""
+    if not all(_can_share(space, name) for name in names):
+        return False
+    return "time_limit" not in space.stated or _round_ms(space, names) <= _room_ms(space, RUN_MS)
 
 
 def _is_simple(space: SearchSpace, name: str) -> bool:
@@ -304,11 +311,9 @@ def paced(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:
 def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
     """Generate a run of the first pass. A fault that cannot share a run gets a random schedule."""
     usual = _usual_run(space, run, seed)
-    if not all(_can_share(space, name) for name in run.faults):
+    if not _is_planned_in_turn(space, run.faults):
         return usual
     repeats = _room_ms(space, REPEATED_MS) // _round_ms(space, run.faults)
-    if repeats < 1 and "time_limit" in space.stated:
-        return usual
     if node_count(space) > 1:  # these restart slowly, and a second outage could hide what the first has lost
         repeats = 1
     if run.length_ms:

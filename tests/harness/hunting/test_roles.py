@@ -157,3 +157,10 @@ def test_a_gate_gives_a_type_with_brief_faults_one_long_fault_at_the_full_rate(s
         if fault.stop_ms - fault.start_ms == first_pass.LONG_MS
     ]
     assert sorted(long) == [("disk", True), ("link", True)]
+
+
+def test_a_variant_that_is_too_long_for_the_time_limit_is_not_tried_for_ever(space_of):
+    space = space_of(LEADS, ["n1"])
+    space = replace(space, base=replace(space.base, time_limit=2.0), stated=frozenset({"time_limit"}))
+    runs = [run for run in planned(space, 80, seconds=60_000) if run.recipe == "variants"]
+    assert 0 < len(runs) <= sum(map(len, FAULTS.values()))
