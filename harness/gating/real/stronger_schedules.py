@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
+from nemeses.crash_points import RECOVERY
 from nemeses.fault import Fault
 
 LENGTH_MS = 20_000
@@ -56,8 +57,13 @@ def _around(spec: RunSpec, suspect: int) -> Iterator[RunSpec]:
     """Yield a suspect repeated together with the faults that it meets, and lengthened on its own."""
     together = _overlapping(spec.faults, suspect)
     yield _with_faults(spec, _repeated(together))
-    needs_others = any(fault.trigger or fault.after_write for fault in together)
+    needs_others = any(map(_follows_another, together))
     yield _with_faults(spec, _stretched(together if needs_others else [spec.faults[suspect]]))
+
+
+def _follows_another(fault: Fault) -> bool:
+    """Return whether a fault waits for what another one causes, as a crash during a recovery does."""
+    return bool(fault.trigger) or fault.after_write or fault.parameters.get("during") == RECOVERY
 
 
 def _overlapping(faults: Sequence[Fault], number: int) -> list[Fault]:
