@@ -74,6 +74,8 @@ class Watch:
             self.give_up("compiled code is observed only in local processes on x86-64")
             return
         tables = list(self._tables(self._build, used))
+        if not (tables or self._obstacles):
+            self.give_up("--build made no compiled program or library")
         if self._obstacles:
             return
         named = {name for table in tables for name in table.sources}
@@ -143,7 +145,8 @@ class Watch:
     def _without_tables(self) -> Iterator[Obstacle]:
         for name in self._unnamed:
             if (language := language_of(name)) and language.remedy:
-                yield Obstacle(f"no program has a line table for {name}", language.remedy)
+                remedy = f"if one is made from that file, {language.remedy}"
+                yield Obstacle(f"no program has a line table for {name}", remedy)
 
     def _tables(self, build: Build, used: Collection[Path]) -> Iterator[line_tables.Table]:
         """Read the programs that the build has made, beginning with the ``used`` ones."""
