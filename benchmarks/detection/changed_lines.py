@@ -6,9 +6,9 @@ The programs are hashicorp/raft (`go build`) and beanstalkd, as its Makefile bui
 They need Debian 12, and root to install the sources of the first. Each build serves the same scripted clients.
 
 The truth comes from `go tool cover`, and from gcov without optimization. The seed draws 30 of the lines for which
-they have a counter, and only those get breakpoints. A second row watches all such lines. Lines on which three runs of
-the coverage build disagree are left out. The exit code is 1 if, of 30 lines, more than one is wrongly said to have
-run, more than one wrongly never to have run, or more than six are not measured.
+they have a counter, and only those get breakpoints. A second row watches all such lines. Timing decides whether some lines
+run, so those that vary between three runs of one build are left out. The exit code is 1 if, of 30 lines, more than
+one is wrongly said to have run, more than one wrongly never to have run, or more than six are not measured.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -32,12 +32,13 @@ from typing import Any, NamedTuple
 
 from benchmarks import compiled_programs as programs
 from benchmarks.compiled_programs import shell
+from harness.gating.real.watch import Observed
 from harness.live.processes.breakpoints import tracing
 from harness.planning.run_options import BREAKPOINTS
 from harness.planning.spec import RunSpec
 from harness.sim.probes import Statement
 
-COVERAGE_RUNS = 3
+RUNS = 3
 WRONG_MAX, UNMEASURED_MAX = 1, 6
 TRIES, PAUSE_S = 600, 0.05
 ADDRESSES = [f"127.83.{os.getpid() % 256}.{number}" for number in (1, 2, 3)]
@@ -153,7 +154,7 @@ def use_raft(nodes: Nodes, data: str) -> None:
 def gcov_runs(tree: Path, _names: Sequence[str]) -> Iterator[Truth]:
     (tree / "exit.c").write_text(C_EXIT)
     shell("cc -c exit.c && make USE_SYSTEMD=no CFLAGS='-O0 --coverage' LDFLAGS='--coverage exit.o'", tree)
-    for _ in range(COVERAGE_RUNS):
+    for _ in range(RUNS):
         serve(use_beanstalkd, Nodes(tree, None, signal.SIGUSR2))
         reports = map(json.loads, shell("gcov --json-format --stdout *.gcda && rm *.gcda", tree).splitlines())
         files = (file for report in reports for file in report["files"])
@@ -174,7 +175,7 @@ def go_cover_runs(tree: Path, names: Sequence[str]) -> Iterator[Truth]:
         writes.append(f'write("{name}", Cover{number}.Count[:], Cover{number}.Pos[:])')
     (tree / programs.RAFT / "exit.go").write_text(GO_EXIT % "\n".join(writes))
     shell(programs.GO_BUILD, tree)
-    for _ in range(COVERAGE_RUNS):
+    for _ in range(RUNS):
         serve(use_raft, Nodes(tree, None, signal.SIGUSR2))
         truth: Truth = {}
         for name, *numbers in map(str.split, shell("cat *.counters && rm *.counters", tree).splitlines()):
@@ -207,16 +208,19 @@ def serve(use: Callable[[Nodes, str], None], nodes: Nodes) -> None:
         use(nodes, data)
 
 
-def compare(program: Program, tree: Path, truth: Truth, *, is_verbose: bool) -> tuple[int, int, int]:
-    """Watch these lines, print a row, and return its three counts."""
-    watch = programs.watch_of(truth, tree, program.path, tree / "breakpoints")
+def observe(program: Program, tree: Path, lines: Iterable[Statement]) -> Observed:
+    watch = programs.watch_of(lines, tree, program.path, tree / "breakpoints")
     with tracing(BREAKPOINTS.of(watch.added_to(RunSpec()))) as await_tracer:
         serve(program.use, Nodes(tree, await_tracer, signal.SIGKILL))
-    seen = watch.observed()
+    return watch.observed()
+
+
+def compare(seen: Observed, tree: Path, truth: Truth, *, is_verbose: bool) -> tuple[int, int, int]:
+    """Print a row for the lines of ``truth``, and return its three counts."""
     groups = {
-        'wrongly "never ran"': [line for line in seen.never_ran if truth[line]],
-        'wrongly "ran"': [line for line in seen.ran if not truth[line]],
-        "not measured": list(seen.unmeasured),
+        'wrongly "never ran"': [line for line in seen.never_ran & truth.keys() if truth[line]],
+        'wrongly "ran"': [line for line in seen.ran & truth.keys() if not truth[line]],
+        "not measured": list(seen.unmeasured & truth.keys()),
     }
     counts = ", ".join(f"{len(lines)} {words}" for words, lines in groups.items())
     print(f"  {len(truth)} lines, of which {sum(truth.values())} ran: {counts}", flush=True)
@@ -235,15 +239,17 @@ def measure(title: str, program: Program, top: Path, options: argparse.Namespace
     names = program.copy(tree)
     runs = list(program.coverage_runs(top / "coverage", program.copy(top / "coverage")))
     counted = [line for line in programs.code_lines(tree, names) if line in runs[0]]
-    truth = {line: runs[0][line] for line in counted if len({run[line] for run in runs}) == 1}
-    change = {line: truth[line] for line in programs.drawn(truth, options.seed)}
+    steady = {line: runs[0][line] for line in counted if len({run[line] for run in runs}) == 1}
     is_accurate = True
     for build in program.builds:
         shell(build, tree)
+        seen = [observe(program, tree, steady) for _ in range(RUNS)]
+        truth = {line: ran for line, ran in steady.items() if len({line in one.ran for one in seen}) == 1}
         print(f"{title}, built by `{build}`; {len(counted) - len(truth)} lines vary between runs")
-        *wrong, unmeasured = compare(program, tree, change, is_verbose=options.verbose)
+        change = {line: truth[line] for line in programs.drawn(truth, options.seed)}
+        *wrong, unmeasured = compare(observe(program, tree, change), tree, change, is_verbose=options.verbose)
         is_accurate &= max(wrong) <= WRONG_MAX and unmeasured <= UNMEASURED_MAX
-        compare(program, tree, truth, is_verbose=options.verbose)
+        compare(seen[0], tree, truth, is_verbose=options.verbose)
     return is_accurate
 
 

@@ -48,7 +48,7 @@ def tracing(directory: str | None) -> Iterator[Callable[[], None] | None]:
     own, other = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with other:
         command = [sys.executable, "-IS", tracer.__file__, directory]
-        process = subprocess.Popen(command, stdin=other, start_new_session=True)
+        process = subprocess.Popen(command, stdin=other.fileno(), start_new_session=True)
     try:
         yield partial(_await_tracer, own, process.pid)
     finally:
