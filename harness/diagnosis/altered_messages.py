@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from harness.diagnosis import prose, references
@@ -31,26 +31,38 @@ class Altered(NamedTuple):
 
 
 def altered_message(case: Case, found: Findings) -> list[Event]:
-    """Return the false reply that the evidence has, the first message with a value that it has, or else the last."""
+    """Return the altered message as an event, if one was recorded before the anomaly showed."""
     if not any(HONESTY in fault.takes for fault in found.blamed):
         return []
     worst = found.incidents[0]
     before = [one for one in _recorded(case) if one.time <= worst.seen]
     if not before:
         return []
-    shown = [one.complete.value for one in worst.operations if one.complete]
-    values = set(_leaves([shown, [event.data for event in worst.events]]))
-    with_value = [one for one in before if "false" in one.data and _is_among(one.data["false"], values)]
-    with_value.sort(key=lambda one: not _is_data(one))  # a term or an index may match by chance
-    telling = [one for one in before if one.data.get("type") != "error"]
-    replies = [one for one in telling if _is_cited(one, worst)]
-    chosen = [*replies[-1:], *with_value[:1], *telling[-1:], before[-1]][0]
+    chosen = _closest(before, worst)
     text = f"{chosen.node} {alteration_words(chosen.data)}"
     support = [chosen.reference]
     if others := sum(one.node == chosen.node for one in before if one.time < chosen.time):
         text += f"; it had altered {prose.count(others, 'message')} before"
         support.append(Reference(chosen.reference.file))
     return [at_moment(chosen.time, text, references.joined(support), chosen.node)]
+
+
+def _closest(before: Sequence[Altered], worst: Incident) -> Altered:
+    """Return the false reply that the evidence has, the first message with one of its values, or else the last.
+
+    Only a message to a node can explain a violation inside that node.
+    """
+    if worst.events:
+        telling = [one for one in before if any(one.data.get("to") == event.node for event in worst.events)]
+        side, shown = "true", [one.invoke.value for one in worst.operations]
+    else:
+        telling = [one for one in before if one.data.get("type") != "error"]
+        side, shown = "false", [one.complete.value for one in worst.operations if one.complete]
+    values = set(_leaves(shown))
+    with_value = [one for one in telling if side in one.data and _is_among(one.data[side], values)]
+    with_value.sort(key=lambda one: not _is_data(one))  # a term or an index may match by chance
+    replies = [one for one in telling if _is_cited(one, worst)]
+    return [*replies[-1:], *with_value[:1], *telling[-1:], before[-1]][0]
 
 
 def _recorded(case: Case) -> Iterator[Altered]:

@@ -70,12 +70,12 @@ def story(case: Case, found: Findings) -> Story:
     # The nearest fault of each type counts for more than context does.
     leading = max(2, len({fault.type for fault in found.blamed}))
     since = min(event.time for event in essential)
-    exception, time = _logged_exception(case, worst, essential)
+    needed = list(dict.fromkeys([*essential, *_circumstances(case, found, faults)]))
+    exception, time = _logged_exception(case, worst, needed)
     until = max(event.time for event in essential)
     is_near = time is not None and since - NEAR_NS <= time <= until + LOG_LAG_NS
     logged = [exception] if exception is not None and is_near else []
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
-    needed = list(dict.fromkeys([*essential, *_circumstances(case, found, faults)]))
     ranked = [*needed, *logged, *faults[:leading], *elections, *further, *faults[leading:]]
     chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[: max(EVENTS_MAX, len(needed))], found)
     if worst.events and len(chosen) < EVENTS_MAX:
@@ -90,7 +90,9 @@ def story(case: Case, found: Findings) -> Story:
         sum(event in faults for event in chosen),
         details,
         unlisted,
-        _logged_error(case, found) if case.is_real and exception is None and found.exit is None else None,
+        _logged_error(case, found)
+        if case.is_real and exception is None and not _has_exit(chosen, found)
+        else None,
     )
 
 
@@ -102,6 +104,11 @@ def _circumstances(case: Case, found: Findings, faults: Sequence[Event]) -> Iter
         yield from (of_fault(fault, found) for fault in found.exit.faults)
     yield from altered_message(case, found)
     yield from interventions(case, found)
+
+
+def _has_exit(chosen: Sequence[Event], found: Findings) -> bool:
+    exits = references.to_events(event for event in found.events if event.kind == "panic")
+    return any(reference in exits for event in chosen for reference in event.references)
 
 
 def _dated(event: Event, time: int | None) -> Event:
