@@ -6,9 +6,9 @@ The programs are hashicorp/raft (`go build`) and beanstalkd, as its Makefile bui
 They need Debian 12, and root to install the sources of the first. Each build serves the same scripted clients.
 
 The truth comes from `go tool cover`, and from gcov without optimization. The seed draws 30 of the lines for which
-they have a counter, and only those get breakpoints. A second row watches all such lines. Timing decides whether some lines
-run, so those that vary between three runs of one build are left out. The exit code is 1 if, of 30 lines, more than
-one is wrongly said to have run, more than one wrongly never to have run, or more than six are not measured.
+they have a counter, and only those get breakpoints. A second row watches all such lines. Timing decides whether some
+lines run, so those that vary between three runs of one build are left out. The exit code is 1 if, of 30 lines, more
+than one is wrongly said to have run, more than one wrongly never to have run, or more than six are not measured.
 """
 
 from __future__ import annotations
