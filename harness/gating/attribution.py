@@ -191,6 +191,10 @@ class Experiment(ABC):
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute one or more rounds after the first ``done``; none if the time is up."""
 
+    def is_suspect(self) -> bool:
+        """Return whether the run under examination may have another cause than the base's failures elsewhere."""
+        return False
+
     def saw_on_base(self, run: Outcome) -> None:
         if run.anomalies:
             self._of_base.append(run)
@@ -260,9 +264,9 @@ class Experiment(ABC):
         limits, arm = self.limits, case.arms[-1]
         if case.looks_new:
             return limits.if_leaning
-        if not is_main or schedule.base_always_fails or case.total.base_always_fails:
+        is_of_base = bool(schedule.failed[BASE]) if self.is_suspect() else self.base_has(case.failure)
+        if not is_main or schedule.base_always_fails or (is_of_base and case.total.base_always_fails):
             return 1
-        is_of_base = self.base_has(case.failure)
         if schedule.failed[arm] and not (is_of_base or self.is_exact):
             return limits.if_leaning
         if is_of_base or self.is_accepted(case):

@@ -93,12 +93,26 @@ class Attribution(Experiment):
         urgency = partial(self._urgency, run, arms)
         place = Place(run, urgency, pairs=1 if run.is_doubtful else self._runs.pairs_that_fit([run]))
         with self._queue.joined(place):
+            self._queue.await_turn()
+            place.is_suspect = urgency() is not Urgency.OLD
             frequent = self._made_frequent(run, arms)
             cases = super().examine(frequent, arms) if frequent else []
             is_repeated = frequent and (frequent.spec, frequent.anomalies) == (run.spec, run.anomalies)
             if not (is_repeated or any(case.is_new for case in cases)):
                 cases = super().examine(run, arms, same)
-        return cases
+        for again in place.further:
+            if not any(case.is_new for case in cases) and self._has_other_failure(again, run, arms):
+                cases = [*cases, *self.examine(again, arms)]
+        return [case for case in cases if case.is_new][:1] or cases
+
+    def is_suspect(self) -> bool:
+        return self._queue.place.is_suspect
+
+    def _has_other_failure(self, again: Outcome, run: Outcome, arms: Sequence[str]) -> bool:
+        """Return whether a repetition of a run has a failure that neither the run nor any examination has met."""
+        failures = map(again.failure, self._unknown_signs(again))
+        others = [one for one in failures if not run.has(one) and (one.name, arms) not in self._cases]
+        return bool(others) and not again.is_doubtful
 
     def _unknown_signs(self, run: Outcome) -> list[str]:
         """Return the main anomalies of a run that neither a run of the base nor a line knows."""
@@ -144,6 +158,7 @@ class Attribution(Experiment):
             specs = {f"search-{number}": self._in_arm(spec, arms[-1]) for number, spec in proposed}
             ended = self._execute(specs | of_base, 1)
             search.record(ended[: len(specs)])
+            place.further += [one for one in ended[: len(specs)] if one.anomalies]
             place.fruitless = 0 if any(map(shows, ended)) else place.fruitless + 1
             self._see_repetitions_on_base(ended[len(specs) :])
             of_base = {}
@@ -158,7 +173,6 @@ class Attribution(Experiment):
         for run in runs:
             self.saw_on_base(run)
             if run.has(place.run.failure(place.run.anomalies[0])):
-                place.has_base_failed = True
                 self._old_lines |= place.run.repeated_lines
 
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
@@ -170,8 +184,8 @@ class Attribution(Experiment):
         if place.urgency() is Urgency.OLD:
             overdue_s = time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
             is_compared = all(case.total.rounds for case in self._cases_of(run, arms))
-            if overdue_s > GRACE_S and is_compared and not done:
-                self._unrepeated += not place.has_base_failed
+            if overdue_s > GRACE_S and is_compared and not (done or place.is_suspect):
+                self._unrepeated += 1
                 return []
             if overdue_s < 0:
                 pairs //= OLD_SHARE
@@ -183,6 +197,7 @@ class Attribution(Experiment):
         rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
         failure = run.failure(run.anomalies[0])
         place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
+        place.further += [runs[arms[-1]] for runs in rounds if runs[arms[-1]].anomalies]
         self._see_repetitions_on_base([runs[BASE] for runs in rounds])
         return rounds
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 from threading import Condition, get_ident
 
@@ -28,12 +28,21 @@ class Place:
 
     run: Outcome
     urgency: Callable[[], Urgency]
+    is_suspect: bool = False
+    """whether its failure was not known to be old when it had its first turn"""
     fruitless: int = 0
     """how many of its turns in a row have not shown its failure"""
     pairs: int = 1
     """how many pairs of its runs fit on the machine"""
-    has_base_failed: bool = False
-    """whether the base has failed in one of its repetitions"""
+    further: list[Outcome] = field(default_factory=list)
+    """its repetitions that have failed, except those of the base"""
+    _release: Callable[[], None] | None = None
+
+    def hold(self, release: Callable[[], None] | None) -> None:
+        """Replace its reservation of clusters, which keeps the hunt from taking them between two turns."""
+        if self._release is not None:
+            self._release()
+        self._release = release
 
     def rank(self) -> tuple[Urgency, int]:
         """A failure that does not recur lets others go first. Old ones take few turns, and keep their order."""
@@ -48,8 +57,7 @@ class RepetitionQueue:
         self._changed = Condition()
         self._places: dict[int, Place] = {}
         """by thread, in the order of arrival"""
-        self._release: Callable[[], None] | None = None
-        """frees the clusters that the hunt leaves to the queue between two turns"""
+        self._next: Place | None = None
 
     @property
     def place(self) -> Place:
@@ -64,27 +72,27 @@ class RepetitionQueue:
                 yield
             finally:
                 del self._places[get_ident()]
-                if not self._places:
-                    self._reserve(None)
-                self._changed.notify_all()
+                place.hold(None)
+                self._choose_next()
 
     def await_turn(self) -> None:
         """Wait until no other place is more urgent. Runs that a less urgent one has begun go on meanwhile."""
         place = self.place
+        self._choose_next()
+        if self._next is not place:
+            place.hold(None)
+        self._changed.wait_for(lambda: self._next is place)
+
+    def _choose_next(self) -> None:
+        self._next = min(self._places.values(), key=Place.rank, default=None)
         self._changed.notify_all()
-        self._changed.wait_for(lambda: min(self._places.values(), key=Place.rank) is place)
 
     @contextmanager
     def executing(self, machine: SharedMachine, clusters: float) -> Iterator[None]:
         """Let others join during the block, and keep so many clusters from the hunt until the next turn."""
-        self._reserve(machine.reserve(clusters))
+        self.place.hold(machine.reserve(clusters))
         self._changed.release()
         try:
             yield
         finally:
             self._changed.acquire()
-
-    def _reserve(self, release: Callable[[], None] | None) -> None:
-        if self._release is not None:
-            self._release()
-        self._release = release

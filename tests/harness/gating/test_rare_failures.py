@@ -3,6 +3,7 @@
 import math
 import time
 from concurrent.futures import ThreadPoolExecutor
+from itertools import cycle
 from threading import Event
 from types import SimpleNamespace
 
@@ -112,6 +113,27 @@ def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():
     )
     cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["new"]
+
+
+def test_a_stronger_schedule_under_which_the_base_fails_excuses_no_failure_of_the_own_schedule():
+    own = cycle([False, False, False, True])
+
+    def script(version, spec):
+        return {"anomalies": [LOST] * (spec.faults != FAULTS or (version == CHANGE and next(own)))}
+
+    attribution, _ = attribution_of(script)
+    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    assert answer_to(attribution, cases).verdict != "valid"
+
+
+def test_another_failure_that_a_repetition_shows_is_examined_too():
+    def script(version, spec):
+        is_lost = version == CHANGE and has_two_pauses(spec)
+        return {"anomalies": [LOST] * is_lost + [OUTAGE] * has_long_pause(spec)}
+
+    attribution, _ = attribution_of(script)
+    [case] = attribution.examine(Run(SPEC, anomalies=[OUTAGE]))
+    assert (attribution.origin(case), case.failure.sign) == ("new", LOST)
 
 
 def outage(line):
