@@ -1,7 +1,7 @@
 """A set that Raft replicates. Its arguments are ``DIRECTORY ADDRESS MEMBER...``.
 
 Only the leader serves, and reads go through the log. The node has one defect on purpose, as an old failure for the
-gate to tell from new ones: it crashes if a vote arrives after its term is over, as on a slow network.
+gate to tell from new ones: it crashes if the vote of an earlier term arrives once it no longer campaigns.
 """
 
 import os
@@ -144,6 +144,8 @@ class Node:
             self._send(peer, "vote")
 
     def _on_vote(self, peer: str, term: int) -> None:
+        if self.role == CANDIDATE and term < self.term:
+            return
         self.votes[term].add(peer)
         if self.role == CANDIDATE and len(self.votes[term]) >= self.majority:
             self.role = LEADER
