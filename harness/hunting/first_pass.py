@@ -304,8 +304,14 @@ def waiting_s(spec: RunSpec) -> float:
 
 
 def paced(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:
-    """Return a run that follows the pass with one of ``LATER_RATES``. Drivers keep their own pace."""
-    return spec if spec.drivers else space.unless_stated(spec, rate=draws.choice(LATER_RATES))
+    """Return a run that follows the pass with one of ``LATER_RATES``. Drivers keep their own pace.
+
+    A pause of the leader tests the requests that it has half done, so it needs the full rate.
+    """
+    if spec.drivers:
+        return spec
+    pauses_leader = any((fault.family, fault.target) == ("pause", "leader") for fault in spec.faults)
+    return space.unless_stated(spec, rate=RATE if pauses_leader else draws.choice(LATER_RATES))
 
 
 def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:

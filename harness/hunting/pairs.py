@@ -108,9 +108,7 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     if not possible:
         return None
     spec = replace(space.base, seed=draft.streams.seed, workload=draws.choice(telling(space.workloads)))
-    spec = paced(space, space.unless_stated(spec, nodes=node_count(space)), draws)
-    if has_elections(space) and not spec.drivers and draft.hunt.runs[RECIPE] % CROWDED_ONE_IN == 0:
-        spec = space.unless_stated(spec, rate=RATE, concurrency=CROWD)
+    spec = space.unless_stated(spec, nodes=node_count(space))
     failover_ms = outlasting_ms(recovery_ms(spec)) if spec.nodes > 1 else OTHER_MS
     tries = draft.hunt.pairs.copy()
     turns = cycle(draws.shuffle(possible))
@@ -127,6 +125,9 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     # A moment that never comes does not waste the run.
     options = {**spec.options, "checker": {"any_fault": True, **spec.options.get("checker", {})}}
     spec = replace(spec, nemesis=[], faults=faults, time_limit=(end_ms + CALM_MS) / 1000, options=options)
+    spec = paced(space, spec, draws)
+    if has_elections(space) and not spec.drivers and draft.hunt.runs[RECIPE] % CROWDED_ONE_IN == 0:
+        spec = space.unless_stated(spec, rate=RATE, concurrency=CROWD)
     return enqueuing(spec)
 
 
