@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from unittest.mock import Mock
 from xml.etree import ElementTree as ET
 
 import docker
@@ -18,6 +19,8 @@ import pytest
 
 from harness.campaigns.runner import read_journal
 from harness.cli.result_files import ResultFiles
+from harness.gating.change import Change
+from harness.hunting import orchestration
 from tests.command_line import refused
 from tests.harness.gating.projects import git
 from tests.text import mentions
@@ -196,3 +199,19 @@ def test_a_terminated_campaign_removes_its_containers_and_networks(tmp_path, on_
     finally:
         signal.signal(signal.SIGINT, before)
     assert own("containers") == own("networks") == []
+
+
+def test_a_hunt_that_is_interrupted_while_it_shrinks_reports_its_failure(call, monkeypatch):
+    monkeypatch.setattr(orchestration, "minimized", Mock(side_effect=KeyboardInterrupt))
+    call("init", "--protocol")
+    called = call("hunt", "--system", "splitbrain/protocol.py", "--first", "--jobs", "1", "--seed", "1")
+    assert called.code == 1, called
+    assert "interrupted" in called.out
+    assert (called.directory / "report.html").is_file()
+
+
+@pytest.mark.needs("git")
+def test_the_placeholders_are_no_part_of_a_change(tmp_path):
+    commit_a_program()
+    ResultFiles.named_in(["gate", *FILES]).start()
+    assert Change(tmp_path, tmp_path / "empty").files == [tmp_path / "node.c"]
