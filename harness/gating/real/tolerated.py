@@ -32,8 +32,8 @@ def notable(of_change: Sequence[Run], pairs: Sequence[tuple[Run, Run]]) -> Itera
 
 
 def paired(runs: Iterable[Run]) -> list[tuple[Run, Run]]:
-    """Pair each run of the base with the run of the change beside it, by names such as ``004-base-2``."""
-    named = {run.directory.name: run for run in runs if run.entry and not run.unknown}
+    """Pair the valid runs of the base and of the change that ran side by side, by names such as ``004-base-2``."""
+    named = {run.directory.name: run for run in runs if run.entry and run.is_valid}
     twins = ((run, name.replace("-base", "-change")) for name, run in named.items() if "-base" in name)
     return [(run, named[twin]) for run, twin in twins if twin in named]
 
