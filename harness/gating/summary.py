@@ -96,16 +96,23 @@ def _harm(finding: Finding) -> str:
 
 
 def _warnings(section: Section) -> Iterator[Point]:
-    """Yield the first warning of an answer. No edit to a check may hide behind another, so these all count."""
+    """Yield the first warning of an answer. No edit to a check, and no vanished sync, may hide behind it."""
     warnings = [
         finding for finding in section.answer.findings if finding.warns and not _is_repeated(section, finding)
     ]
-    shown = warnings if section.question == CHECKED else warnings[:1]
+    others = [one for one in warnings[1:] if section.question == CHECKED or _lacks_sync(one)]
+    shown = [*warnings[:1], *others]
     more = f"The report has {len(warnings) - len(shown)} more." if shown != warnings else ""
     for finding in shown:
-        parts = heading(finding), ADVICE.get(section.question), more
+        parts = heading(finding), _advice(section, finding), more
         yield Point(section, " ".join(filter(None, parts)), finding)
     yield from (_point(section, one) for one in section.answer.warnings)
+
+
+def _advice(section: Section, finding: Finding) -> str:
+    if not _lacks_sync(finding):
+        return ADVICE.get(section.question, "")
+    return f"Restore it, or add `{acceptance.suggestion(section.protocol, finding)}` to {acceptance.FILE}."
 
 
 def _is_repeated(section: Section, finding: Finding) -> bool:

@@ -10,8 +10,8 @@ import pytest
 
 from harness.campaigns.journal_entry import Bite
 from harness.gating import acceptance, summary
-from harness.gating.answers import Answer
-from harness.gating.decision import CORRECT, Section
+from harness.gating.answers import Answer, Finding
+from harness.gating.decision import CORRECT, Decision, Section
 from harness.gating.real import syncs
 from harness.gating.real.runs import Run
 from harness.gating.real.subject import Subject
@@ -207,6 +207,14 @@ def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
     assert acceptance.LINE.fullmatch(suggested)["key"] == "sync:."
     acceptance.accept([acceptance.Acceptance("kv", key, None, "it is a cache")], "kv", finding)
     assert section.word == word
+
+
+def test_the_summary_of_a_pass_has_the_warning_and_its_remedy_after_another_warning(compare):
+    finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY])
+    answer = Answer(summary="", findings=[Finding(text="Something else.", level="warning"), finding])
+    sections = [Section("kv", CORRECT, answer)]
+    decision = Decision(ref="main", base="a", head="b", is_dirty=False, command="", sections=sections)
+    assert mentions(summary.points(decision)[-1].text, "vanished", "kv sync:. because", acceptance.FILE)
 
 
 @pytest.mark.parametrize(
