@@ -74,6 +74,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/systems/user_client.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",
+        "harness/cli/signals.py",
         "harness/shrinking/real_search.py",
         "harness/shrinking/search.py",
         "harness/vm",
