@@ -86,14 +86,14 @@ class StandIns:
 
     def _value_of(self, f: str, value: Any) -> Any:
         match f, value:
-            case "txn", list(steps) if all(map(prose.is_step, steps)):
+            case "send" | "poll" | "commit" | "committed", _:
+                return self._of_logs(value)
+            case _, list(steps) if all(map(prose.is_step, steps)):
                 return [[step, self.key(key), _each(self.value, data)] for step, key, data in steps]
             case "transfer", {"from": giver, "to": taker}:
                 return {**value, "from": self.key(giver), "to": self.key(taker)}
             case "read", dict(balances) if self._data.reads == BALANCE:
                 return {self._name(int(k)) if k.isdecimal() else k: v for k, v in balances.items()}
-            case "send" | "poll" | "commit" | "committed", _:
-                return self._of_logs(value)
         return _each(self.value, value)
 
     def _of_logs(self, value: Any) -> Any:

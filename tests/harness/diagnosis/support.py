@@ -38,7 +38,7 @@ def _missing(text, records, nodes):
         pattern = rf"(?<![A-Za-z0-9]){re.escape(node)}(?![A-Za-z0-9])"
         if re.search(pattern, text) and not re.search(pattern, raw):
             yield node
-    times = {time // MS for record in records for time in _times(record)}
+    times = {time // MS for time in _times(records)}
     times |= {int(time.replace(".", "")) for time in re.findall(r"\d+\.\d{3}", raw)}
     durations = re.sub(r"(?:for|least|limit:) \d+\.\d+ s", "", text)
     yield from (time for time in TIME.findall(durations) if int(time.replace(".", "")) not in times)
@@ -47,11 +47,11 @@ def _missing(text, records, nodes):
     yield from (number for number in stated if number not in numbers)
 
 
-def _times(record):
-    """Yield the times in a record, and those that follow from a time and a length in it."""
-    moments = [value for name, value in _fields(record) if name in ("time", "since") or name.endswith("_ns")]
+def _times(records):
+    """Return the times in the records, and those that follow from a time and a length in them."""
+    moments = [value for name, value in _fields(records) if name in ("time", "since") or name.endswith("_ns")]
     lengths = [0]
-    for name, value in _fields(record):
+    for name, value in _fields(records):
         unit = {"down_ms": MS, "delay_ms": MS, "at_us": 1000, "allowance_ns": 1}.get(name)
         lengths += [value * unit] if unit else []
     return {moment + length for moment in set(moments) for length in set(lengths)}

@@ -8,6 +8,7 @@ import pytest
 
 from checkers.result import Anomaly
 from harness.diagnosis.brief import opening_of
+from nemeses.family import HONESTY
 from tests.harness.diagnosis.real_runs import ERROR, dead_node, power_loss, write_real
 from tests.harness.diagnosis.runs import MS, Run, S, assert_supported, invalid, story
 from tests.text import mentions
@@ -64,3 +65,14 @@ def test_a_wrong_result_leads_and_the_kill_for_a_repair_is_an_event(tmp_path):
     assert mentions(told.title, "disk fault (full) on n0")
     assert mentions(story(told), "Splitbrain killed n0", "3.000", "returned nothing")
     assert opening_of(tmp_path) == ""
+
+
+def test_a_real_byzantine_node_has_its_altered_messages_in_the_trace(tmp_path):
+    run = Run()
+    run.fault(0, S, "start", "byzantine", targets=["n1"], takes=[HONESTY], detail={"shape": "equivocate"})
+    for time, true in ((S + MS, 7), (S + 2 * MS, 3)):
+        run.event(time, "n1", "altered", to="n0", type="append", field="value", true=true, false=-1 - true)
+    run.fault(0, 2 * S, "stop", "byzantine", targets=["n1"], evidence={"bit": True})
+    read = run.does(3 * S, 3 * S + MS, "n0", "read", None, -8)
+    write_real(run, tmp_path, invalid("mine", Anomaly("odd", read)))
+    assert mentions(story(assert_supported(tmp_path)), "n1 sent n0", "append", "-8 instead of 7")

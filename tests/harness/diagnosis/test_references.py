@@ -83,6 +83,7 @@ def test_values_are_those_that_the_node_sent(tmp_path):
     [
         ("g-set", "read", [*range(30)]),
         ("list-append", "txn", [["append", n, n] for n in range(30)]),
+        ("long-fork", "read", [["r", n, n] for n in range(30)]),
         ("kafka", "poll", [["poll", {"0": [[0, n] for n in range(30)]}]]),
     ],
 )
