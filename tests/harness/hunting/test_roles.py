@@ -167,7 +167,8 @@ def test_a_variant_that_is_too_long_for_the_time_limit_is_not_tried_for_ever(spa
 
 
 def test_only_runs_that_leave_the_leader_unpaused_get_a_low_rate(space_of):
-    specs = [run.spec for run in planned(space_of(LEADS), 50, seconds=6000) if run.recipe == pairs.RECIPE]
+    space = replace(space_of(LEADS), faults={**FAULTS, "pause": ["pause:leader"]})
+    specs = [run.spec for run in planned(space, 50, seconds=6000) if run.recipe == pairs.RECIPE]
     slow = [spec for spec in specs if spec.rate < first_pass.RATE]
     pausing = [
         spec for spec in specs if ("pause", "leader") in {(one.family, one.target) for one in spec.faults}
