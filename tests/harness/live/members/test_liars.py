@@ -52,7 +52,7 @@ def test_members_and_clients_are_told_other_values() -> None:
         ]
         assert (around.program.way, around.program.lies) == ("equivocate", 1)
         await around.program.tell(Lie())
-        assert around.traced == ["lying", "honest"]
+        assert around.traced == ["lying", "altered", "honest"]
 
     play(act())
 
