@@ -91,7 +91,8 @@ def _noun(fault: Fault, node: str) -> str:
         return NOUNS[fault.family].format(on=on, of=of)
     shape = fault.detail.get("shape")
     article = "an" if fault.family.startswith(tuple("aeiou")) else "a"
-    return f"{article} {fault.family} fault{f' ({shape})' if shape else ''}{on}"
+    name = "Byzantine" if fault.family == "byzantine" else fault.family
+    return f"{article} {name} fault{f' ({shape})' if shape else ''}{on}"
 
 
 def quoted(text: str, case: Case) -> str:
