@@ -6,17 +6,25 @@ import json
 import os
 import re
 import shutil
+import sys
+from contextlib import closing
 from pathlib import Path
 
+import docker
 import pytest
 
+from harness.cli.init_templates import FILES
 from harness.errors import UsageError
 from harness.gating.real.subject import Choices
 from harness.gating.recording import recorded
 from harness.gating.restoring import restored
 from harness.gating.scope import scope_of
+from harness.planning.fields import HUNT, resolve
+from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
+from harness.running.run import describe
+from harness.storage.gate_origin import record_change
 from harness.storage.gate_sources import SOURCES_FILE
 from tests.command_line import refused
 from tests.harness.gating.projects import CORRECT, PROTOCOL, Project, git
@@ -146,3 +154,61 @@ def test_a_recorded_name_cannot_leave_the_tree(ci, monkeypatch, tmp_path, name):
     with pytest.raises(UsageError, match="name of a file"):
         restore(run)
     assert not (tmp_path / "outside").exists()
+
+
+LABEL = f"splitbrain-restoring={os.getpid()}"
+DOCKERFILE = f"""\
+FROM splitbrain-base
+LABEL {LABEL}
+COPY %s /app/service.py
+CMD ["python3", "/app/service.py", "0.0.0.0", "0.0.0.0", "/tmp"]
+"""
+BUILD_IMAGE = (
+    f'{sys.executable} -c "import docker, sys; '
+    'docker.from_env().images.build(path=sys.argv[1], tag=sys.argv[2], rm=True)" . "$SPLITBRAIN_IMAGE"'
+)
+STACK = {"system": "compose.yaml", "options": {"compose": {"client": "client.py"}}}
+
+
+@pytest.fixture
+def _images():
+    yield
+    with closing(docker.from_env()) as engine:
+        engine.images.prune({"label": LABEL, "dangling": False})
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("compose")
+@pytest.mark.usefixtures("_images")
+@pytest.mark.parametrize(
+    ("fields", "build", "copied"),
+    [
+        (STACK, None, "service.py"),
+        (STACK, "cp service.py made.py", "made.py"),
+        ({"system": "client.py", "env": "docker"}, BUILD_IMAGE, "service.py"),
+    ],
+    ids=["compose", "compose-built", "image"],
+)
+def test_both_versions_in_containers_replay_on_a_laptop(ci, call, monkeypatch, fields, build, copied):
+    service = FILES["splitbrain/service.py"]
+    client = (
+        FILES["splitbrain/client.py"]
+        + '\ndel programs\nimage = "splitbrain-base"\ncommand = lambda place: []\n'
+    )
+    files = {"service.py": service, "client.py": client, "Dockerfile": DOCKERFILE % copied}
+    files |= {"compose.yaml": "services:\n  kv:\n    build: .\n    expose: [8080]\n", ".gitignore": "*.pyc\n"}
+    ci.commit("", **files)
+    Path("service.py").write_text(service.replace("data[self.path] = value", "data[self.path] = -1"))
+    short = {"workload": "register", "nodes": 1, "time_limit": 1, "rate": 50, "quiet": 0}
+    store = Path("store").absolute()
+    scope = scope_of("main", [resolve(fields | short, HUNT, "gate")], build, Choices(), [store], print)
+    [subject], gate = scope.subjects, Path("store/gate/base/20270101T000000Z-1")
+    gate.mkdir(parents=True)
+    record_change(gate, "a change")
+    with recorded(scope, [store], gate):
+        describe(make_plan(subject.on_change(subject.spec)), gate / "change")
+        describe(make_plan(subject.on_base(subject.spec)), gate / "base")
+    move_to_a_laptop(ci, monkeypatch)
+    for run, verdict in (("change", "invalid"), ("base", "valid")):
+        replayed = call("replay", str(gate / run))
+        assert f"replayed {verdict}" in replayed.out, replayed
