@@ -81,14 +81,14 @@ async def _samples(planned: Plan, history: Sequence[Op]) -> list[_Request]:
         elif op.type == "ok" and op.node and op.f != "cas":  # which may read before it writes
             chosen.setdefault(op.f in planned.workload.reads, (invoked[op.process], op.node))
     requests = []
-    for is_read, (op, node) in sorted(chosen.items()):
+    for is_read, (op, served_by) in sorted(chosen.items()):
 
-        async def note(to: str, body: Mapping[str, Any], is_read: bool = is_read) -> dict[str, Any]:
-            requests.append(_Request(to, body, is_read))
+        async def note(node: str, body: Mapping[str, Any], is_read: bool = is_read) -> dict[str, Any]:
+            requests.append(_Request(node, body, is_read))
             raise CallError(UNSERVED, "not sent", definite=True)
 
         with suppress(CallError):
-            await planned.workload.client().invoke(op, node, note)
+            await planned.workload.client().invoke(op, served_by, note)
     return requests
 
 
