@@ -196,6 +196,9 @@ def _of_requests(
     late_s = _unserved_s(history)
     verdict = merge(results)
     cause = client_mistakes.wrong_results(history) if verdict != "valid" and planned.sut.is_probed else ""
+    refusals = list(client_mistakes.undeclared_refusals(history, planned.workload.reads))
+    if refusals and {one.checker for one in results if one.verdict == "invalid"} == {"progress"}:
+        cause = cause or refusals[0]  # the follower rejects reads too, and so seems to be stuck
     if not reason and late_s > LATE_SHARE * TRIAL_S:
         text = (
             f"the nodes counted as ready, but served no request for {late_s:.0f} s; "
@@ -211,7 +214,7 @@ def _of_requests(
         text = f"{planned.spec.workload} fails without faults ({failure}); {PROMISE_LESS}"
         yield Mistake(REQUESTS, text, is_of_setup=False)
     elif planned.sut.is_probed:
-        for text in client_mistakes.undeclared_refusals(history, planned.workload.reads):
+        for text in refusals:
             yield Mistake(REQUESTS, text, Severity.WARNING)
 
 

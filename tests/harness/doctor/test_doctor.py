@@ -33,6 +33,7 @@ MISTAKES = {
     "rejected writes": ("requests", "False", UNANSWERED_WRITES),
     "fixed port": ("requests", "`open`", ("connection((host, port)", "connection((host, 9001)")),
     "separate nodes": ("requests", "place.addresses", TWO_NODES, ('sys.argv[1] != "n0"', "False")),
+    "undeclared refusal": ("requests", "RefusedError", TWO_NODES, ("raise RefusedError(11, ", "raise OSError(")),
     "two leaders": ("hooks", "n1", TWO_NODES, ('"leads"}) is True', '"leads"})  is not None')),
     "wrong leader": ("hooks", "n1", TWO_NODES, ('"leads"}) is True', '"leads"}) is not True')),
     "false after a crash": ("outcomes", "False", ("result = self.call(op)", f"{SWALLOWING}return False")),
@@ -86,8 +87,11 @@ def test_a_correct_setup_is_ready_and_missing_faults_have_a_remedy(call):
 
 @pytest.mark.nightly
 def test_an_undeclared_refusal_and_a_short_budget_are_warnings(call):
-    undeclared = ('RefusedError(11, "not the leader")', 'OSError("READONLY")')
-    called = doctor(call, TWO_NODES, undeclared, flags=["--nemesis=pause", "--minutes=0.1"])
+    only_writes = (
+        "raise RefusedError",
+        'raise OSError("READONLY") if op["type"] != "read" else RefusedError',
+    )
+    called = doctor(call, TWO_NODES, only_writes, flags=["--nemesis=pause", "--minutes=0.1"])
     assert called.code == 0, called
     warnings = dict(rows(called, "warning"))
     assert mentions(warnings["requests"], "n1", "READONLY", "RefusedError")
