@@ -41,6 +41,11 @@ class Point(NamedTuple):
     limitation: Limitation | None = None
 
     @property
+    def is_always_shown(self) -> bool:
+        """Whether the terminal has it, however little room is left."""
+        return self.is_weakness or (self.finding is not None and _lacks_sync(self.finding))
+
+    @property
     def is_weakness(self) -> bool:
         return self.limitation is not None and self.limitation.effect is Effect.WEAK
 

@@ -42,9 +42,9 @@ def lines(decision: Decision, report: Path) -> list[Line]:
     if not decision.deciding:
         answers += _tolerated(decision)
         room = PASS_LINES_MAX - _height([*answers, *end])
-        weaknesses = [_labelled("warning", decision, point) for point in points[1:] if point.is_weakness]
-        warnings = [point for point in points[1:] if not point.is_weakness]
-        return [*answers, *weaknesses, *_others(decision, warnings, room, "warning"), *end]
+        shown = [_labelled("warning", decision, point) for point in points[1:] if point.is_always_shown]
+        warnings = [point for point in points[1:] if not point.is_always_shown]
+        return [*answers, *shown, *_others(decision, warnings, room, "warning"), *end]
     answers += [Line(text) for text in [summary.after_failure(decision)] if text]
     replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
     end += [Line(f"next: {command}") for command in replays[:1]]

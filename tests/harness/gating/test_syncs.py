@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from harness.campaigns.journal_entry import Bite
-from harness.gating import acceptance, summary
+from harness.gating import acceptance, summary, terminal
 from harness.gating.answers import Answer, Finding
 from harness.gating.decision import CORRECT, Decision, Section
 from harness.gating.real import syncs
@@ -211,10 +211,11 @@ def test_an_accepted_line_silences_only_its_own_sync(compare, key, word):
 
 def test_the_summary_of_a_pass_has_the_warning_and_its_remedy_after_another_warning(compare):
     finding, _, _ = compare([REPLACE], [WITHOUT_DIRECTORY])
-    answer = Answer(summary="", findings=[Finding(text="Something else.", level="warning"), finding])
+    answer = Answer(summary="", findings=[Finding(text=200 * "Something else. ", level="warning"), finding])
     sections = [Section("kv", CORRECT, answer)]
     decision = Decision(ref="main", base="a", head="b", is_dirty=False, command="", sections=sections)
     assert mentions(summary.points(decision)[-1].text, "vanished", "kv sync:. because", acceptance.FILE)
+    assert any("vanished" in line.text for line in terminal.lines(decision, Path()))
 
 
 @pytest.mark.parametrize(
