@@ -54,12 +54,12 @@ def missing(base: str, change: str) -> list[Step]:
         (REPLACE + "create b; sync .", WITHOUT_DIRECTORY + "create b; sync .", RENAME),
         (REPLACE + "start; sync .", WITHOUT_DIRECTORY + "start; sync .", RENAME),
         (
-            3 * "write db; sync db; write db; sync db;",
-            3 * "write db; write db; sync db;",
+            3 * "write db; sync db; write db; sync db;",  # data
+            3 * "write db; write db; sync db;",  # data
             Step("write db", "db"),
         ),
         (9 * TABLE, 8 * TABLE + TABLE.replace("sync 1.db;", ""), Step("write #.db", "#.db")),
-        ("sync log; write log; sync log", "write log; sync log", Step("start", "log")),
+        ("sync log; write log; sync log", "write log; sync log", Step("start", "log")),  # data
     ],
     ids=["directory", "file", "another-step", "next-start", "one-of-two", "one-file-of-many", "at-start"],
 )
@@ -72,17 +72,20 @@ def test_a_removed_sync_is_found(base, change, step):
     ("base", "change"),
     [
         (REPLACE, REPLACE.replace("a.new", "b.next")),
-        ("create wal; write wal; sync wal", "create log; write log; sync log"),
-        (REPLACE, "create a.new; write a.new; rename a.new a; sync a; sync ."),
+        ("create wal; write wal; sync wal", "create log; write log; sync log"),  # data
+        (REPLACE, "create a.new; write a.new; rename a.new a; sync a; sync ."),  # data
         (REPLACE + "delete old", WITHOUT_DIRECTORY + "delete old; sync ."),
         (WITHOUT_DIRECTORY + "delete old; sync .", REPLACE + "delete old"),
         (REPLACE, "create a.new; write a.new; rename a.new a; sync-all"),
         (
             "create d; create d/a; write d/a; sync d/a",
-            "create d; create d/a; write d/a; rename d e; sync e/a",
+            "create d; create d/a; write d/a; rename d e; sync e/a",  # data
         ),
-        ("create a; write a; sync a; link a b; delete a", "create a; write a; link a b; delete a; sync b"),
-        (4 * "write log; sync log;", 4 * "write log; write log; write log; sync log;"),
+        (
+            "create a; write a; sync a; link a b; delete a",
+            "create a; write a; link a b; delete a; sync b",
+        ),  # data
+        (4 * "write log; sync log;", 4 * "write log; write log; write log; sync log;"),  # data
         (9 * REPLACE, REPLACE),
         (REPLACE, "create a.new"),
         (9 * REPLACE, 8 * REPLACE + WITHOUT_DIRECTORY),
