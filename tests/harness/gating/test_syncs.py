@@ -82,8 +82,8 @@ def test_a_removed_sync_is_found(base, change, step):
             "create d; create d/a; write d/a; rename d e; sync e/a",  # data
         ),
         (
-            "create a; write a; sync a; link a b; delete a",
-            "create a; write a; link a b; delete a; sync b",
+            "create a; write a; sync a; link a b; delete a",  # data
+            "create a; write a; link a b; delete a; sync b",  # data
         ),  # data
         (4 * "write log; sync log;", 4 * "write log; write log; write log; sync log;"),  # data
         (9 * REPLACE, REPLACE),
