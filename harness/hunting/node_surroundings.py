@@ -15,6 +15,7 @@ from harness.live.third_party.conversation import PROBE_S, AdapterChannel
 from harness.live.third_party.open_files import listeners, written_files
 from harness.planning.plan import Plan
 from harness.running.client_mistakes import writing_nodes
+from harness.storage.walking import paths_below
 from harness.systems.user_file import ClientFileAdapter
 from nemeses.phrases import listing
 
@@ -69,7 +70,7 @@ def uses_data_directory(cluster: LiveCluster, since: float) -> bool:
             data in path.parents and path.suffix not in NO_DATA
             for path in written_files(cluster.member(node).runner.local_pids())
         )
-        if is_open or any(_is_newer(path, since) for path in (data, *data.rglob("*"))):
+        if is_open or any(_is_newer(path, since) for path in (data, *paths_below(data))):
             return True
     return False
 

@@ -18,6 +18,7 @@ import msgspec
 from harness.errors import UsageError
 from harness.storage.json_file import read_json
 from harness.storage.store import NODE_DATA, Store, write_atomic
+from harness.storage.walking import paths_below
 from splitbrain_io.platforms import is_linux
 
 INDEX_FILE = "node-data.json"
@@ -96,7 +97,7 @@ def _has_data(store: Store, kept: Kept) -> bool:
 def _size(run: Path) -> int:
     size = 0
     for data in run.glob(NODE_DATA):
-        for path in data.rglob("*"):
+        for path in paths_below(data):
             with suppress(OSError):
                 size += path.lstat().st_blocks * BLOCK_BYTES
     return size

@@ -31,6 +31,7 @@ from harness.live.errors import StartError
 from harness.live.faults.disk_errors import FAILED_SYNC, DiskCounts
 from harness.live.forking import Forked, ForkServer
 from harness.live.reaper import start_time
+from harness.storage.walking import paths_below
 from nemeses.port import DiskTrouble, NodeState
 from splitbrain_loader.names import ROOT
 
@@ -239,16 +240,22 @@ class Lossy:
 
 
 def settle(folder: Path) -> None:
-    """Fsync the folder's files, so that a power loss affects only later writes. Skip those deleted meanwhile."""
-    for path in (folder, *folder.rglob("*")):
-        if path.is_symlink() or not (path.is_file() or path.is_dir()):
-            continue
-        with suppress(FileNotFoundError):
-            fd = os.open(path, os.O_RDONLY)
-            try:
-                os.fsync(fd)
-            finally:
-                os.close(fd)
+    """Fsync the folder's files, so that a power loss affects only later writes.
+
+    The node may be running, so a second pass finds the files that were renamed during the first.
+    """
+    synced: set[Path] = set()
+    for _ in range(2):
+        for path in (folder, *paths_below(folder)):
+            if path in synced or path.is_symlink() or not (path.is_file() or path.is_dir()):
+                continue
+            with suppress(FileNotFoundError, NotADirectoryError):
+                fd = os.open(path, os.O_RDONLY)
+                try:
+                    os.fsync(fd)
+                finally:
+                    os.close(fd)
+                synced.add(path)
 
 
 def sweep(warn: Callable[[str], None] = lambda _: None) -> int:
