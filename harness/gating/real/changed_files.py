@@ -53,7 +53,7 @@ class ChangedFiles:
 
     def may_share(self, name: str) -> bool:
         """Return whether a path that git ignores is installed, in a cache, or listed as harmless."""
-        paths = [self.root / one for one in (name, *PurePosixPath(name).parents[:-1])]
+        paths = [self.root / name, *(self.root / one for one in PurePosixPath(name).parents[:-1])]
         is_generated = any(map(compose_upgrades.is_generated_directory, paths))
         return is_generated or any(map(_has_packages, paths)) or self.needs_no_run(name)
 

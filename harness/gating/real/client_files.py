@@ -15,6 +15,8 @@ from splitbrain_loader.names import ROOT
 
 T = TypeVar("T")
 HARNESS = str(ROOT / "harness") + os.sep
+LIBRARIES = sys.stdlib_module_names | {"splitbrain_io"}
+"""open files on behalf of their callers"""
 
 
 def observed(search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
@@ -48,8 +50,8 @@ def _opened() -> set[str]:
 
 
 def _is_ours() -> bool:
-    """Return whether the nearest caller outside Python's own library is the harness, which only records files."""
+    """Return whether the nearest caller outside the ``LIBRARIES`` is the harness, which only records files."""
     frame = sys._getframe(2)  # noqa: SLF001
-    while frame.f_back and frame.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names:
+    while frame.f_back and frame.f_globals.get("__name__", "").partition(".")[0] in LIBRARIES:
         frame = frame.f_back
     return frame.f_code.co_filename.startswith(HARNESS)

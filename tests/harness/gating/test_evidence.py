@@ -1,5 +1,7 @@
 """What the gate concludes from the files that builds, nodes and the client have used."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -282,3 +284,18 @@ def test_ignored_files_among_a_stacks_sources_matter_only_if_the_base_fails(proj
         evidence.check_failed_base()
     assert mentions(str(error.value), "dist/kv", "--build")
     assert "node_modules" not in str(error.value)
+
+
+def test_comparing_a_stacks_sources_is_no_use_by_the_client(tmp_path):
+    source, data = write(tmp_path / "src/kv.c"), write(tmp_path / "data")
+    script = """
+import sys
+from pathlib import Path
+from harness.gating.real.client_files import observed
+from harness.planning.compose_upgrades import Trees, _source_files
+top = Path(sys.argv[1])
+print(*observed((), lambda: [*_source_files(Trees(top, top), top / "src"), (top / "data").read_text()])[1])
+"""
+    used = subprocess.check_output([sys.executable, "-c", script, tmp_path], text=True).split()
+    assert str(data) in used
+    assert str(source) not in used
