@@ -1,7 +1,7 @@
 """A set that Raft replicates. Its arguments are ``DIRECTORY ADDRESS MEMBER...``.
 
 Only the leader serves, and reads go through the log. The node has one defect on purpose, as an old failure for the
-gate to tell from new ones: it crashes if the vote of an earlier term arrives once it no longer campaigns.
+gate to tell from new ones: it crashes if the vote of an earlier term arrives while it leads.
 """
 
 import os
@@ -13,7 +13,7 @@ from journal import Journal
 from network import Message, Network, Reply
 
 HEARTBEAT_S, ELECTION_S = 0.08, 0.4
-BATCH_S = 0.008
+BATCH_S = 0.025
 """Requests wait this long for others, with which they share a sync."""
 ENTRIES_MAX = 30
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
@@ -144,7 +144,7 @@ class Node:
             self._send(peer, "vote")
 
     def _on_vote(self, peer: str, term: int) -> None:
-        if self.role == CANDIDATE and term < self.term:
+        if self.role != LEADER and term not in self.votes:
             return
         self.votes[term].add(peer)
         if self.role == CANDIDATE and len(self.votes[term]) >= self.majority:
