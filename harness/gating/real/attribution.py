@@ -42,7 +42,7 @@ SEARCH_SHARE = 0.5
 OLD_SHARE = 3
 """While the hunt goes on, an old failure gets one in so many of the clusters."""
 GRACE_S = 30.0
-"""Until this long after the budget, another run with an old failure is still repeated."""
+"""Until this long after the budget, an old failure still gets the repetitions that it needs."""
 REMEDY = (
     f"Give each version its own with --build, merge that edit separately, or list it in {IGNORED_FILE} if it "
     "cannot affect the system."
@@ -183,9 +183,10 @@ class Attribution(Experiment):
         pairs = place.pairs
         if place.urgency() is Urgency.OLD:
             overdue_s = time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
-            is_compared = all(case.total.rounds for case in self._cases_of(run, arms))
-            if overdue_s > GRACE_S and is_compared and not (done or place.is_suspect):
-                self._unrepeated += 1
+            needed = self.limits.if_unknown if done else 1
+            is_compared = all(case.total.rounds >= needed for case in self._cases_of(run, arms))
+            if overdue_s > GRACE_S and is_compared and not place.is_suspect:
+                self._unrepeated += not done
                 return []
             if overdue_s < 0:
                 pairs //= OLD_SHARE
