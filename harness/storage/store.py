@@ -134,6 +134,7 @@ def create_root(root: Path) -> None:
     if not root.exists():
         root.mkdir(parents=True, exist_ok=True)
         (root / ".gitignore").write_bytes(b"*\n")
+        return_at_exit(root)
 
 
 class Store:

@@ -6,10 +6,11 @@ import os
 import pytest
 
 from harness import cli
-from harness.storage.store import Store
+from harness.storage.store import Store, create_root
 
 
-def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp_path, monkeypatch):
+@pytest.mark.parametrize("store", ["", "store"])
+def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp_path, monkeypatch, store):
     at_exit, owners = [], {}
 
     def chown(path, user, _group, **where):
@@ -21,13 +22,15 @@ def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp
     monkeypatch.setattr(os, "chown", chown)
     monkeypatch.setattr(atexit, "register", lambda *call: at_exit.append(call))
     (tmp_path / "other").touch()
-    run = Store(tmp_path).new("run", 1)
+    create_root(root := tmp_path / store)  # as a gate does, whose runs are in a subdirectory
+    run = Store(root).new("run", 1)
     (run / "data").touch()
     (run / "soft").symlink_to(tmp_path)
     (run / "hard").hardlink_to(tmp_path / "other")
     for function, *arguments in at_exit:
         function(*arguments)
-    assert owners == {path.stat().st_ino: 4242 for path in (run.parent, run, run / "data")}
+    made = [run.parent, run, run / "data", *([root, root / ".gitignore"] if store else [])]
+    assert owners == {path.stat().st_ino: 4242 for path in made}
 
 
 @pytest.mark.parametrize("is_callers", [True, False])
