@@ -43,9 +43,9 @@ runs:
         [ -n "$GATE_ARGS" ] || fail "args: expected the gate's arguments, such as --system FILE"
         [ -n "$GATE_BASE$GITHUB_BASE_REF" ] || fail "base: expected a commit, because this event is not a pull request"
         [[ $GATE_ROOT =~ ^(true|false|)$ ]] || fail "root: expected true or false"
-        # A job in a container may have no sudo, even on GitHub's runners.
-        if [ -z "$GATE_ROOT" ] && [ "$RUNNER_ENVIRONMENT $RUNNER_OS" = "github-hosted Linux" ] && sudo -n true; then
-          GATE_ROOT=true
+        if [ -z "$GATE_ROOT" ] && [ "$RUNNER_ENVIRONMENT $RUNNER_OS" = "github-hosted Linux" ]; then
+          # A job in a container may lack sudo or apt-get.
+          if sudo -n apt-get --version &> /dev/null; then GATE_ROOT=true; fi
         fi
         echo >> "$RUNNER_TEMP/splitbrain-uses"
         uses=$(wc -l < "$RUNNER_TEMP/splitbrain-uses")
@@ -120,11 +120,14 @@ runs:
         if [ "$GITHUB_EVENT_NAME" = pull_request ] && [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
         gate=(splitbrain gate --base "${GATE_BASE:-$base}" "${args[@]}" --junit junit.xml --summary summary.md)
         sudo=()
-        [ "$GATE_ROOT" != true ] || sudo=(sudo)
+        if [ "$GATE_ROOT" = true ]; then
+          sudo=(sudo)
+          # sudo drops the job's variables, and sudo-rs does even with -E. A pipe keeps secrets off all command lines.
+          gate=(sudo perl -0e '/(.*?)=(.*)\0/s and $ENV{$1} = $2 while <STDIN>; exec @ARGV or die "$ARGV[0]: $!"' "${gate[@]}")
+        fi
         echo "directory=$PWD" >> "$GITHUB_OUTPUT"
-        # sudo drops the job's variables, and sudo-rs does even with -E. A pipe also keeps secrets out of its log.
         set -m  # or the gate and its nodes would ignore SIGINT
-        "${sudo[@]}" bash -c 'mapfile -d "" job && exec env "${job[@]}" "$@"' - "${gate[@]}" < <(env -0) &
+        "${gate[@]}" < <([ "$GATE_ROOT" != true ] || env -0) &
         pid=$!
         # A runner that cancels a job signals only this shell.
         stop() { trap '' INT TERM; "${sudo[@]}" bash -c "kill $pid" || true; wait "$pid" || true; }

@@ -39,7 +39,8 @@ jobs:
 {publishing}"""
 AS_ROOT = """\
 # sudo drops the job's variables, so they reach the gate through a pipe.
-          exec < <(env -0) sudo bash -c 'mapfile -d "" job && exec env "${job[@]}" "$@"' - \\
+          exec < <(env -0) sudo \\
+            perl -0e '/(.*?)=(.*)\\0/s and $ENV{$1} = $2 while <STDIN>; exec @ARGV or die "$ARGV[0]: $!"' \\
             """
 
 

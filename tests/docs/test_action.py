@@ -113,7 +113,9 @@ def test_the_base_is_what_was_merged_even_if_its_branch_was_rewritten(job, call,
 
 
 @pytest.mark.parametrize("is_action", [True, False])
-def test_all_variables_pass_through_sudo_but_not_its_log(job, call, is_action):
+def test_all_variables_pass_through_sudo_but_no_command_line(job, call, is_action):
+    for name in ("tools/env", "system/env"):
+        job.add_program(name, f'echo "$*" >> {job.log}; exec {shutil.which("env")} "$@"')
     own = {
         "HOME": "/home/runner",
         "TOKEN": "two\nlines = 'secret'",
@@ -133,19 +135,20 @@ def test_all_variables_pass_through_sudo_but_not_its_log(job, call, is_action):
 
 
 @pytest.mark.parametrize(
-    ("runner", "root", "has_sudo", "is_root"),
+    ("runner", "root", "missing", "is_root"),
     [
-        ("github-hosted", "", True, True),
-        ("github-hosted", "false", True, False),
-        ("github-hosted", "", False, False),
-        ("self-hosted", "", True, False),
-        ("self-hosted", "true", True, True),
+        ("github-hosted", "", "", True),
+        ("github-hosted", "false", "", False),
+        ("github-hosted", "", "tools/sudo", False),
+        ("github-hosted", "", "system/apt-get", False),
+        ("self-hosted", "", "", False),
+        ("self-hosted", "true", "", True),
     ],
 )
-def test_root_is_the_default_only_on_githubs_runners(job, runner, root, has_sudo, is_root):
+def test_root_is_the_default_only_on_githubs_runners(job, runner, root, missing, is_root):
     job.variables["RUNNER_ENVIRONMENT"] = runner
-    if not has_sudo:
-        job.add_program("tools/sudo", "exit 127")
+    if missing:
+        job.add_program(missing, "exit 127")
     assert job.use(ACTION, args="-v", root=root) == 0, job.printed
     assert ("splitbrain gate" in job.log.read_text()) == is_root
     assert ("fuse3" in job.log.read_text()) == is_root
@@ -216,6 +219,7 @@ def test_a_failure_in_ci_replays_on_a_laptop(origin, call, tmp_path, monkeypatch
     git(origin, "clone", "--quiet", ".", str(laptop))
     shutil.copytree(job.artifacts["splitbrain-gate-2"], laptop, dirs_exist_ok=True)
     shutil.rmtree(job.top)
+    assert not [file for file in laptop.rglob("*") if file.is_file() and b"hunter2" in file.read_bytes()]
     with tarfile.open(laptop / "store/node-data.tar") as packed:
         assert any(name.endswith("/journal:1") for name in packed.getnames())
     [sources] = laptop.glob("store/gate/*/*/sources.json")

@@ -18,7 +18,7 @@ from tests.needs import privileges
 RECIPE = Path(__file__).parents[2] / "compose" / "base-image.sh"
 ESSENTIAL = (
     "[ awk base64 basename bash cat chmod chown cmp cp cut date dd df diff dirname du echo env expr false find "
-    "flock grep gzip head hostname id ldd ln ls mkdir mkfifo mktemp mv nice nohup nproc nsenter od printenv "
+    "flock grep gzip head hostname id ldd ln ls mkdir mkfifo mktemp mv nice nohup nproc nsenter od perl printenv "
     "printf prlimit pwd readlink realpath rm rmdir sed seq setpriv setsid sh sha256sum sleep sort stat sync tail "
     "tar tee test timeout touch tr true truncate uname uniq unshare wc xargs yes"
 )
