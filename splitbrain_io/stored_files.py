@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,21 +12,31 @@ STAMP = re.compile(r"\d{8}T\d{6}Z-\d+(\.\d+)?")
 """the name of a run's, a campaign's or a gate's directory"""
 RECORDS = ("run.yaml", "campaign.json", "change.txt")
 """such a directory has one of these"""
+NODE_DATA = ("node-data.json", "node-data.tar")
+"""the index of the nodes' data, and the data as CI packs it"""
 CRASH_FILE = re.compile(rf"crash-{STAMP.pattern}\.txt")
 
 
 def is_stored(file: Path) -> bool:
-    """Return whether a file belongs to a run, a campaign, a gate or a known failure, or is a store's index."""
+    """Return whether a file belongs to a run, a campaign, a gate, a checkup, a cluster or a known failure."""
     if file.name == "latest" and _names_a_run(file):
         return True
-    if file.name == "node-data.json" and any(map(_is_record, file.parent.glob("*/*/"))):
+    if file.name in NODE_DATA and any(map(_is_record, _directories_of_store(file.parent))):
         return True
     return bool(CRASH_FILE.fullmatch(file.name)) or any(map(_is_record, file.parents))
 
 
+def _directories_of_store(store: Path) -> Iterator[Path]:
+    yield from store.glob("*/*/")
+    yield from store.glob("gate/*/*/")
+
+
 def _is_record(directory: Path) -> bool:
     if STAMP.fullmatch(directory.name):
-        return any(os.path.lexists(directory / name) for name in RECORDS)
+        is_checkup = directory.parent.parent.name == "doctor"
+        return is_checkup or any(os.path.lexists(directory / name) for name in RECORDS)
+    if directory.parent.name == "clusters":
+        return all(os.path.lexists(directory / name) for name in ("spec.json", "supervisor.json"))
     return directory.parent.parent.name == "known" and os.path.lexists(directory / "known.json")
 
 

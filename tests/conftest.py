@@ -46,6 +46,9 @@ os.environ.setdefault("SPLITBRAIN_STEPS", "0")
 # numpy starts a thread for each core when it is imported, in each of the hundreds of processes that tests start
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
+# In CI, a gate does not store uncommitted edits, which are the change in most tests.
+os.environ.pop("CI", None)
+
 # a shell starts background jobs with SIGINT ignored, and the programs that tests interrupt would inherit that
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -45,8 +45,12 @@ class FileDiff(msgspec.Struct, omit_defaults=True):
 def of_change(change: Change, outputs: Collection[Path], findings: Iterable[Finding]) -> list[FileDiff]:
     """Compare the working tree with the base's commit. ``outputs`` are the gate's own files."""
     files = ChangedFiles(change, outputs)
-    versions = [(name, files.old.get(name), files.new.get(name)) for name in (*files.changed, *files.skipped)]
-    return differences(versions, [place for finding in findings if finding.stops for place in finding.places])
+    harmful = [place for finding in findings if finding.stops for place in finding.places]
+    private = set(files.private()).difference(place.file for place in harmful)
+    names = [name for name in (*files.changed, *files.skipped) if name not in private]
+    shown = differences([(name, files.old.get(name), files.new.get(name)) for name in names], harmful)
+    why = "not shown, because it is not committed, and may hold credentials"
+    return [*shown, *(FileDiff(printable(name), omitted=why) for name in sorted(private))]
 
 
 def differences(

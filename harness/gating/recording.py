@@ -36,7 +36,7 @@ def recorded(scope: Scope, outputs: Collection[Path], gate: Path) -> Iterator[No
 
 def _sources(scope: Scope, files: ChangedFiles, gate: Path) -> Sources:
     root = scope.change.root
-    tracked = {*versions.git(root, "ls-files", "-z", "--recurse-submodules").split("\0"), *files.old}
+    private = files.private()
     differing = [*files.changed, *files.skipped]
     present = [name for name in differing if name in files.new]
     return Sources(
@@ -45,9 +45,9 @@ def _sources(scope: Scope, files: ChangedFiles, gate: Path) -> Sources:
         inside=Path.cwd().relative_to(root).as_posix(),
         base=scope.commit,
         base_directory=str(scope.change.tree),
-        changed={name: _file(files.new[name]) for name in present if name in tracked},
+        changed={name: _file(files.new[name]) for name in present if name not in private},
         deleted=[name for name in differing if name not in files.new],
-        untracked=[name for name in present if name not in tracked],
+        untracked=private,
         imports=_imports(root),
         builds=[_recipe(order, build, files) for order, build in scope.builds],
     )

@@ -100,10 +100,10 @@ class _Restorer:
             self.say(f"using the files that the gate tested, not your working tree: {self._tree}")
         if self.sources.untracked:
             names = listing(self.sources.untracked, NAMES_MAX)
-            self.say(f"git did not track these files, so the replay has yours, if any: {names}")
+            self.say(f"these files were not committed, so the replay has yours, if any: {names}")
         places = {self.sources.root: str(root), self.sources.base_directory: str(self._base)}
         imports = Moves(places)
-        start = _inside(root, self.sources.inside)
+        start = root if self.sources.inside == "." else _inside(root, self.sources.inside)
         start.mkdir(parents=True, exist_ok=True)
         for recipe in recipes:
             with chdir(start):
@@ -113,7 +113,7 @@ class _Restorer:
             places[recipe.image or recipe.directory] = build.version
             if versions.is_stack(spec) and Path(spec.system).is_relative_to(recipe.directory):
                 variables = Path(spec.system).relative_to(recipe.directory).with_name(".env")
-                _link(build.directory / variables, root / variables)
+                _link(_inside(build.directory, str(variables)), root / variables)
         return Moves(places)
 
     def _builder(self, recipe: Recipe, root: Path) -> Builder:
@@ -131,6 +131,9 @@ class _Restorer:
             _inside(self._tree, name)
             if os.path.lexists(moved := self._of_files.text(path)):
                 files[name] = Path(moved)
+        for name in files:  # a build would write it through a link
+            if any(str(parent) in files for parent in PurePosixPath(name).parents):
+                raise ValueError(f"expected the name of a file in a directory, got {name!r}")
         return files
 
     def _write_tree(self) -> None:
@@ -160,14 +163,15 @@ class _Restorer:
         flags = ("-z", "--others", "--ignored", "--exclude-standard", "--directory")
         for name in filter(None, versions.git(self.clone, "ls-files", *flags).split("\0")):
             if not GENERATED.fullmatch(Path(name).name):
-                _link(self._tree / name, self.clone / name)
+                with suppress(ValueError):  # the change has put a link in place of its directory
+                    _link(_inside(self._tree, name), self.clone / name)
 
 
 def _inside(tree: Path, name: str) -> Path:
     """Return the path of a recorded name. Raises ValueError if it leads out of the tree's files."""
     parts = PurePosixPath(name).parts
     path = tree.joinpath(*parts)
-    if parts and ({"/", "..", ".git"} & set(parts) or not path.parent.resolve().is_relative_to(tree)):
+    if not parts or {"/", "..", ".git"} & set(parts) or not path.parent.resolve().is_relative_to(tree):
         raise ValueError(f"expected the name of a file in the repository, got {name!r}")
     return path
 

@@ -51,7 +51,7 @@ class Sources(msgspec.Struct, kw_only=True):
     changed: dict[str, File]
     deleted: list[str]
     untracked: list[str]
-    """Their content is left out, because jobs write credentials into their working directory."""
+    """Their content is left out, because it may be credentials. In CI, files with uncommitted edits count too."""
     imports: list[str]
     builds: list[Recipe]
 

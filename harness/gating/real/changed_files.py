@@ -20,7 +20,10 @@ IGNORED_FILE = "splitbrain-ignored.txt"
 NEVER_RUN = (
     *(f"*{suffix}" for suffix in PROSE),
     *(".github/workflows/*.yml", ".github/workflows/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
+    "splitbrain/splitbrain-*.whl",  # the generated workflow installs it
 )
+JUNIT_FILE = "junit.xml"
+"""the name in CI, whose artifact is unpacked in a clone"""
 
 
 class ChangedFiles:
@@ -49,7 +52,20 @@ class ChangedFiles:
 
     def is_output(self, path: Path) -> bool:
         """Return whether Splitbrain has written a file. Others in the store's directory are the project's."""
-        return path in self._outputs or path.is_relative_to(self._cache) or is_stored(path)
+        is_result = path in self._outputs or path.name == JUNIT_FILE
+        return is_result or path.is_relative_to(self._cache) or is_stored(path)
+
+    def private(self) -> list[str]:
+        """Return the differing files whose content must stay out of the store, which CI publishes.
+
+        Jobs write credentials into new files, and into tracked ones such as ``.npmrc``.
+        """
+        tracked = versions.git(self.root, "ls-files", "-z", "--recurse-submodules").split("\0")
+        public = {*tracked, *self.old}
+        if os.environ.get("CI"):
+            flags = ("-z", "--name-only", "--no-renames", "--ignore-submodules")
+            public.difference_update(versions.git(self.root, "diff", *flags, "HEAD", "--").split("\0"))
+        return [name for name in (*self.changed, *self.skipped) if name in self.new and name not in public]
 
     def may_share(self, name: str) -> bool:
         """Return whether a path that git ignores is installed, in a cache, or listed as harmless."""

@@ -14,6 +14,7 @@ import pytest
 import yaml
 
 from harness.cli.init_gate import FILE
+from harness.cli.init_templates import INSTALLED
 from harness.errors import UsageError
 from harness.gating.edits import edits
 from harness.gating.real import builds, tested
@@ -353,6 +354,17 @@ def test_only_what_splitbrain_wrote_into_the_store_is_no_change(project):
     for name in added:
         script(name)
     assert ChangedFiles(change, outputs).changed == added
+
+
+def test_an_unpacked_artifact_a_checkup_and_splitbrains_wheel_are_no_change(project):
+    project.commit("")
+    store = project.root / "store"
+    record_change(Store(store / GATES).new("base", 1), "")
+    checkup = Store(store / "doctor").new("kv", 1)
+    for name in (checkup / "examination/n0.log", "store/node-data.tar", "junit.xml", INSTALLED):
+        script(name)
+    change = scope_of("main", [RunSpec(bin="./kv", env="process")], None, Choices(), [store], str).change
+    assert ChangedFiles(change, [store]).changed == []
 
 
 @pytest.mark.parametrize("others", [["src/__init__.py"], [], ["json.py"]])

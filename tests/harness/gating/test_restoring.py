@@ -15,6 +15,8 @@ import pytest
 
 from harness.cli.init_templates import FILES
 from harness.errors import UsageError
+from harness.gating import diff
+from harness.gating.change import Change
 from harness.gating.real.subject import Choices
 from harness.gating.recording import recorded
 from harness.gating.restoring import restored
@@ -25,7 +27,7 @@ from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
 from harness.running.run import describe
 from harness.storage.gate_origin import record_change
-from harness.storage.gate_sources import SOURCES_FILE
+from harness.storage.gate_sources import SOURCES_FILE, read_sources
 from tests.command_line import refused
 from tests.harness.gating.projects import CORRECT, PROTOCOL, Project, git
 
@@ -141,7 +143,41 @@ def test_a_deleted_cache_is_built_again_from_the_recorded_files(ci, capfd):
     assert directory == ci.root
 
 
-@pytest.mark.parametrize("name", ["../../../../outside", "up/outside", ".git/config", "{}/outside"])
+@pytest.mark.parametrize("is_ci", [True, False])
+def test_credentials_that_a_job_writes_stay_out_of_the_store(ci, monkeypatch, is_ci):
+    monkeypatch.setenv("CI", "true" * is_ci)
+    ci.commit("", kv="1", npmrc="registry\n")
+    git(".", "checkout", "--quiet", "-b", "change")
+    ci.commit("", kv="2")
+    Path("npmrc").write_text("registry\nhunter2\n")
+    Path("credentials").write_text("hunter2")
+    run = record("cp kv made")
+    sources = read_sources(run.parent)
+    change = Change(ci.root, Path(sources.base_directory))
+    shown = [file.name for file in diff.of_change(change, [ci.root / "store"], []) if file.hunks]
+    assert shown == list(sources.changed) == (["kv"] if is_ci else ["kv", "npmrc"])
+    move_to_a_laptop(ci, monkeypatch)
+    git(".", "checkout", "--quiet", "main")
+    new, _, _ = restore(run)
+    assert (new / "made").read_text() == "2"
+    assert ("hunter2" in (new / "npmrc").read_text()) != is_ci
+
+
+def test_a_build_is_not_written_through_a_link(ci, monkeypatch, tmp_path):
+    Path("up").symlink_to(tmp_path)
+    ci.commit("", kv="1")
+    Path("up").unlink()
+    run = record("cp kv made")
+    move_to_a_laptop(ci, monkeypatch)
+    sources = json.loads((run.parent / SOURCES_FILE).read_text())
+    sources["builds"][0]["lent"] = {"up/outside": f"{sources['root']}/kv"}
+    (run.parent / SOURCES_FILE).write_text(json.dumps(sources))
+    with pytest.raises(UsageError, match="name of a file"):
+        restore(run)
+    assert not (tmp_path / "outside").exists()
+
+
+@pytest.mark.parametrize("name", ["../../../../outside", "up/outside", ".git/config", "{}/outside", "."])
 def test_a_recorded_name_cannot_leave_the_tree(ci, monkeypatch, tmp_path, name):
     Path("up").symlink_to(tmp_path)
     ci.commit("", kv="1")
