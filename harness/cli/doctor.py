@@ -35,7 +35,7 @@ DIRECTORY = "doctor"
 FIELDS = [field for field in HUNT_FLAGS if field != "system"]
 HELP = {"seed": "Seed of the runs (default: 1)."}
 STYLES = {Status.WARNING: "yellow", Status.MISSING: "yellow", Status.UNTRIED: "yellow", Status.PROBLEM: "red"}
-IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested")
+IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested", "--open")
 IGNORED_OPTIONS = ("--runs", "--short-runs", "--jobs", "--dask", "--tolerance", "--junit", "--summary")
 """These flags of a hunt or a gate do not affect the setup. They are accepted, so that a command can be reused."""
 
@@ -154,7 +154,8 @@ def _check(
     create_root(store.root)
     directory = Store(store.root / DIRECTORY).new(spec.name, spec.seed)
     floor = Floor(budget_s=60 * (choices.minutes or PROTOCOL_MINUTES)) if spec.simulated else subject.floor
-    separate = partial(versions.separate, subject, directory) if subject.base else None
+    has_versions = subject.base or subject.evidence  # a stack has no base if its images are the same
+    separate = partial(versions.separate, subject, directory) if has_versions else None
     built = [Row("build", Status.OK, "both versions were built")] if build else []
     return [*built, *Checkup(subject, floor, directory, on_step, separate).run()]
 

@@ -112,9 +112,7 @@ class Checkup:
         if self.separate is not None and not has_problem(self.rows):
             self.on_step("running both versions without faults")
             self.separate(prepared, self._until)
-            self.rows.append(
-                Row("versions", Status.OK, "the base and the working tree each run their own files")
-            )
+            self.rows += _of_versions(self.subject)
         if not has_problem(self.rows):
             self._try_faults(space)
         if not has_problem(self.rows):
@@ -322,6 +320,17 @@ class Checkup:
         within_s = self._until - time.monotonic()
         folder = str(self.directory / name)
         return Job(planned, folder, name, "failing", delay_s=delay_s, within_s=within_s, reports_valid=False)
+
+
+def _of_versions(subject: Subject) -> list[Row]:
+    """Return what the first runs of both versions have shown, if they raised no error."""
+    limitations = subject.evidence.limitations() if subject.evidence else ()
+    shared = [Row("versions", Status.WARNING, one.text) for one in limitations]
+    if subject.base is None:
+        return shared or [
+            Row("versions", Status.NOTE, "both have the same images, so they were not compared")
+        ]
+    return shared or [Row("versions", Status.OK, "the base and the working tree each run their own files")]
 
 
 def _against_workload(result: Result) -> str:

@@ -5,8 +5,11 @@ import socket
 from pathlib import Path
 
 import pytest
+import typer
 
-from harness.cli.init_templates import PROTOCOL
+from harness.cli import doctor as doctor_command
+from harness.cli import gate, hunt
+from harness.cli.init_templates import FILES, PROTOCOL
 from tests.command_line import refused
 from tests.harness.gating import projects
 from tests.text import mentions
@@ -126,6 +129,17 @@ def test_a_protocol_takes_the_flags_of_a_hunt(call):
     assert {"workloads", "replay", "faults"} <= dict(rows(called, "ok")).keys(), called.out
 
 
+def test_every_flag_of_a_gate_and_a_hunt_is_accepted():
+    app = typer.Typer()
+    for command in (doctor_command, gate, hunt):
+        command.register(app)
+    flags = {
+        name: {flag for parameter in command.params for flag in parameter.opts}
+        for name, command in typer.main.get_group(app).commands.items()
+    }
+    assert not (flags["gate"] | flags["hunt"]) - flags["doctor"]
+
+
 def test_a_protocol_that_raises_an_error_is_not_ready(call):
     Path("protocol.py").write_text(PROTOCOL.replace("self.writes += 1", "self.wrties += 1"))
     called = call("doctor", "--system=protocol.py")
@@ -159,3 +173,20 @@ def test_a_gate_stops_if_a_request_works_on_neither_version(project, call):
     project.commit(client)
     project.edit(f"{client}CHANGED = True\n")
     refused(call("gate", "--base=main", "--system=protocol.py", "--clusters=2"), "register", "False")
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("git", "compose")
+def test_a_stack_whose_images_miss_the_change_is_not_ready(project, call):
+    command = "[python3, /app/service.py, 0.0.0.0, 0.0.0.0, /tmp]"
+    service = f"{{image: splitbrain-base, command: {command}, expose: [8080], volumes: ['./dist:/app:ro']}}"
+    client = FILES["splitbrain/client.py"] + "\ndel programs\n"
+    files = {"compose.yaml": f"services: {{kv: {service}}}", "client.py": client, ".gitignore": "dist\n"}
+    project.commit("", **files)
+    Path("dist").mkdir()
+    Path("dist/service.py").write_text(FILES["splitbrain/service.py"])
+    project.edit("CHANGED = True\n")
+    stack = ("--system=compose.yaml", "--option=compose={client: client.py}", "--nodes=1", "--recovery-s=2")
+    called = call("doctor", *stack, "--base=main", "--workload=register", "--nemesis=kill", "--clusters=2")
+    assert called.code == 1, called
+    assert mentions(rows(called, "problem")[0][1], "dist/service.py", "--build")
