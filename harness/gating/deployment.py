@@ -1,4 +1,4 @@
-"""Answers the gate's question "Can it be deployed?" (docs/gate.md).
+"""Answers the gate's question "Can it be deployed?" (docs/gate-reference.md).
 
 It compares the two versions' formats, simulates upgrades and rollbacks, and upgrades a built-in protocol as real
 processes. Each break is one finding, however many of the three show it.
