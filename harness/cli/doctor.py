@@ -11,7 +11,6 @@ from typing import Annotated, Any
 
 import typer
 
-from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, console, open_store, say
 from harness.cli.gate import PROTOCOL_MINUTES
 from harness.cli.run_flags import stated_fields, with_flags
@@ -35,6 +34,8 @@ DIRECTORY = "doctor"
 FIELDS = [field for field in HUNT_FLAGS if field != "system"]
 HELP = {"seed": "Seed of the runs (default: 1)."}
 STYLES = {Status.WARNING: "yellow", Status.MISSING: "yellow", Status.UNTRIED: "yellow", Status.PROBLEM: "red"}
+PART_COLUMNS, STATUS_COLUMNS = len("workloads"), max(map(len, Status))
+"""fixed, because rows are printed before the later ones are known"""
 IGNORED_FLAGS = ("--first", "--no-shrink", "--require-tested", "--open")
 IGNORED_OPTIONS = ("--runs", "--short-runs", "--jobs", "--dask", "--tolerance", "--junit", "--summary")
 """These flags of a hunt or a gate do not affect the setup. They are accepted, so that a command can be reused."""
@@ -106,12 +107,10 @@ def doctor(
         _show(rows)
     sys.dont_write_bytecode = True  # a gate would find the files in the working tree
     for own in systems:
-        with status_line("loading the system") as on_step:
-            found = _check(fields | own, choices, base, build, open_store(store), on_step)
         if systems[1:]:
             say(f"{own['system']}:")
-        _show(found)
-        rows += found
+        with status_line("loading the system") as on_step:
+            rows += _check(fields | own, choices, base, build, open_store(store), on_step)
     code, line = conclusion(rows, is_strict=strict)
     say(line, "green" if code == OK else "red")
     return code
@@ -141,7 +140,7 @@ def _check(
     store: Store,
     on_step: Callable[[str], None],
 ) -> list[Row]:
-    """Load and build one system, and return its rows."""
+    """Load and build one system, and print and return its rows."""
     part = "file"
     try:
         spec = _spec(fields)
@@ -150,14 +149,18 @@ def _check(
             part = "build"
             subject = versions.subject_of(base or "HEAD", spec, build, choices, store.root, on_step)
     except UsageError as e:
-        return [Row(part, Status.PROBLEM, with_advice(str(e).removeprefix("gate: ")))]
+        problem = Row(part, Status.PROBLEM, with_advice(str(e).removeprefix("gate: ")))
+        _show([problem])
+        return [problem]
     create_root(store.root)
     directory = Store(store.root / DIRECTORY).new(spec.name, spec.seed)
     floor = Floor(budget_s=60 * (choices.minutes or PROTOCOL_MINUTES)) if spec.simulated else subject.floor
     has_versions = subject.base or subject.evidence  # a stack has no base if its images are the same
     separate = partial(versions.separate, subject, directory) if has_versions else None
     built = [Row("build", Status.OK, "both versions were built")] if build else []
-    return [*built, *Checkup(subject, floor, directory, on_step, separate).run()]
+    has_builds = bool(build) or spec.env == "docker"
+    _show(built)
+    return [*built, *Checkup(subject, floor, directory, on_step, _show, separate, has_builds).run()]
 
 
 def _spec(fields: dict[str, Any]) -> RunSpec:
@@ -168,9 +171,10 @@ def _spec(fields: dict[str, Any]) -> RunSpec:
 
 
 def _show(rows: Sequence[Row]) -> None:
-    """Print the table. On a terminal, long texts are wrapped within their column."""
-    heads = [line.removesuffix("|") for line in columns([(row.part, row.status, "|") for row in rows])]
-    for head, row in zip(heads, rows, strict=True):
+    """Print rows of the table. On a terminal, long texts are wrapped within their column."""
+    width_of_parts = max([PART_COLUMNS, *(len(row.part) for row in rows)])
+    for row in rows:
+        head = f"{row.part:{width_of_parts}}  {row.status:{STATUS_COLUMNS}}  "
         indent = " " * len(head)
         lines = [head + row.text]
         if sys.stdout.isatty():

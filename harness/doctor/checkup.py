@@ -7,7 +7,7 @@ tries each workload, and brief runs try each fault type.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass, field
 from functools import partial
@@ -33,7 +33,7 @@ from harness.hunting.space import SearchSpace, search_space, tried
 from harness.hunting.trials import trial_of
 from harness.limitations import Effect, Kind
 from harness.live.cut_off import CutOffError, cut_off_when
-from harness.live.members.start_failures import before_help
+from harness.live.members.start_failures import advice_for, error_lines
 from harness.planning.spec import RunSpec
 from harness.storage.store import short_path, slug, write_atomic
 from splitbrain_io.console import is_verbose, say
@@ -50,6 +50,7 @@ CLUSTERS_MAX = 4
 GAP_S = 0.5
 """between the starts of the first clusters"""
 LOG_LINES, LOG_COLUMNS = 6, 240
+TRACEBACK_FILE = "traceback.txt"
 LIMITS = "runs are short, so make the limits for snapshots, log segments and compaction small, or none reaches them"
 STARTS = (examination.START, examination.RESTART)
 FINE = {
@@ -66,19 +67,23 @@ Result = Entry | Failure
 class Checkup:
     """``subject`` has the system and the user's choices, and ``directory`` receives the runs and logs.
 
-    ``separate`` tries the two versions of a gate, if there are any, and raises UsageError.
+    ``show`` gets the rows of each step when that ends. ``separate`` tries the two versions of a gate, if there are
+    any, and raises UsageError.
     """
 
     subject: Subject
     floor: Floor
     directory: Path
     on_step: Callable[[str], None]
+    show: Callable[[Sequence[Row]], None]
     separate: Callable[[Prepared, float], None] | None = None
+    has_builds: bool = False
     rows: list[Row] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self._until = time.monotonic() + LIMIT_S
         self._clusters = 1
+        self._shown = 0
         self._timed: list[gate_time.Timed] = []
 
     def run(self) -> list[Row]:
@@ -90,7 +95,17 @@ class Checkup:
         except CutOffError:
             text = "the system is too slow for five minutes; state --recovery-s and --workload, or use `hunt`"
             self.rows.append(Row("time", Status.UNTRIED, text))
+        finally:
+            self._show_new()
         return self.rows
+
+    def _show_new(self) -> None:
+        self.show(self.rows[self._shown :])
+        self._shown = len(self.rows)
+
+    def _begin(self, step: str) -> None:
+        self._show_new()
+        self.on_step(step)
 
     def _check(self) -> None:
         spec, choices = self.subject.spec, self.subject.choices
@@ -101,6 +116,7 @@ class Checkup:
                 self._add_examination(examine(space, say))
         if has_problem(self.rows):
             return
+        self._show_new()
         began = time.monotonic()
         prepared = self._prepared()
         preparation_s = time.monotonic() - began
@@ -110,7 +126,7 @@ class Checkup:
             self._clusters = fitting.limit
         self._try_workloads(prepared)
         if self.separate is not None and not has_problem(self.rows):
-            self.on_step("running both versions without faults")
+            self._begin("running both versions without faults")
             self.separate(prepared, self._until)
             self.rows += _of_versions(self.subject)
         if not has_problem(self.rows):
@@ -143,7 +159,7 @@ class Checkup:
                 self.rows.append(Row(part, status, one.text, self._evidence(found, one) if is_first else ()))
 
     def _evidence(self, found: Examination, mistake: Mistake) -> list[str]:
-        """Store the logs and the history, and quote the log of a node that has not started or served."""
+        """Store the logs and the history, and quote the nodes' errors if they may say why nothing works."""
         directory = self.directory / "examination"
         directory.mkdir(parents=True, exist_ok=True)
         for node, log in found.logs.items():
@@ -151,12 +167,10 @@ class Checkup:
         if found.history:
             history.write(directory / "history.jsonl", found.history)
         where = f"logs and history: {short_path(directory)}"
-        if not found.logs or (mistake.part not in STARTS and any(op.type == "ok" for op in found.history)):
+        has_served = mistake.part not in STARTS and any(op.type == "ok" for op in found.history)
+        if has_served or mistake.part == examination.DATA or advice_for(mistake.text):
             return [where]
-        text = mistake.text
-        node = min(found.logs, key=lambda name: (f"{text} {name}".index(name), not found.logs[name]))
-        lines = before_help(found.logs[node].decode(errors="replace").splitlines())[-LOG_LINES:]
-        return [*(f"{node}| {line[:LOG_COLUMNS]}" for line in lines if line not in text), where]
+        return [*_logged_errors(found.logs, mistake.text), where]
 
     def _prepared(self) -> Prepared:
         spec, choices = self.subject.spec, self.subject.choices
@@ -234,20 +248,20 @@ class Checkup:
         specs = fault_trials.planned(space, seed)
         if self.subject.base is not None:
             specs |= fault_trials.rolling_upgrade(space, self.subject.base, seed)
-        found: dict[str, Row] = {}
-        for family, result in self._execute(specs):
-            found[family] = fault_trials.row_of(family, specs[family], result)
-            if space.base.simulated and isinstance(result, Entry) and len(found) == 1:
-                self.rows.append(self._determinism(specs[family], result))
-            if has_problem(found.values()):
-                break
-        rows = [found[family] for family in specs if family in found]
-        if working := [row.part for row in rows if row.status is Status.OK]:
-            self.rows.append(Row("faults", Status.OK, ", ".join(working)))
-        self.rows += [row for row in rows if row.status is not Status.OK]
-        if (untried := [family for family in specs if family not in found]) and not has_problem(rows):
+        ended: dict[str, Result] = {}
+        try:
+            for family, result in self._execute(specs):
+                ended[family] = result
+                if space.base.simulated and isinstance(result, Entry) and len(ended) == 1:
+                    self.rows.append(self._determinism(specs[family], result))
+                if has_problem(fault_trials.rows(specs, ended)):
+                    break
+        finally:  # also after an error of ours
+            rows = fault_trials.rows(specs, ended)
+            self.rows += rows
+        if (untried := [family for family in specs if family not in ended]) and not has_problem(rows):
             text = f"no time was left for {', '.join(untried)}; try them with --nemesis"
-            self.rows.append(Row("faults", Status.WARNING if found else Status.UNTRIED, text))
+            self.rows.append(Row("faults", Status.WARNING if ended else Status.UNTRIED, text))
         for one in tried(space, []).limitations:
             if one.effect is Effect.WEAK:
                 self.rows.append(Row("faults", Status.MISSING, one.text, one.details if is_verbose() else ()))
@@ -268,7 +282,9 @@ class Checkup:
         if space.base.simulated:
             yield gate_time.simulated_row(self.floor)
         elif self._timed:
-            yield gate_time.row(space, self._timed, self._clusters, self.floor, preparation_s)
+            yield gate_time.row(
+                space, self._timed, self._clusters, self.floor, preparation_s, has_builds=self.has_builds
+            )
         yield Row("limits", Status.NOTE, LIMITS)
 
     def _execute(self, specs: Mapping[str, RunSpec]) -> Iterator[tuple[str, Result]]:
@@ -296,7 +312,7 @@ class Checkup:
         def jobs() -> Iterator[Job]:
             for number, (name, spec) in enumerate(specs.items()):
                 if spec.simulated or time.monotonic() + spec.time_limit < self._until:
-                    self.on_step(f"trying {name}")
+                    self._begin(f"trying {name}")
                     yield self._job(slug(name), spec, GAP_S * number if number < at_once else 0.0)
 
         with ExitStack() as closing:
@@ -312,8 +328,14 @@ class Checkup:
                 elif result.cut_off:
                     continue
                 elif not result.usage:
-                    raise HarnessError(result.message)
+                    raise self._own_error(job, result)
                 yield names[job.name], result
+
+    def _own_error(self, job: Job, failure: Failure) -> HarnessError:
+        path = Path(job.folder, TRACEBACK_FILE)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        write_atomic(path, failure.traceback)
+        return HarnessError(f"while trying {job.name} (see {short_path(path)}), {failure.message}")
 
     def _job(self, name: str, spec: RunSpec, delay_s: float = 0.0) -> Job:
         planned = Planned(0, 0, "", "valid", spec)
@@ -331,6 +353,20 @@ def _of_versions(subject: Subject) -> list[Row]:
             Row("versions", Status.NOTE, "both have the same images, so they were not compared")
         ]
     return shared or [Row("versions", Status.OK, "the base and the working tree each run their own files")]
+
+
+def _logged_errors(logs: Mapping[str, bytes], said: str) -> list[str]:
+    """Return the last errors of all nodes, which share ``LOG_LINES``. Leave out the lines that ``said`` quotes."""
+    errors = {
+        node: lines
+        for node, log in logs.items()
+        if (lines := [line for line in error_lines(log.decode(errors="replace")) if line not in said])
+    }
+    return [
+        f"{node}| {line[:LOG_COLUMNS]}"
+        for node, lines in errors.items()
+        for line in lines[-max(1, LOG_LINES // len(errors)) :]
+    ]
 
 
 def _against_workload(result: Result) -> str:

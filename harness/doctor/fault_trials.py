@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -19,8 +19,10 @@ from harness.hunting.risky_faults import AT_START
 from harness.hunting.service_runs import service_run
 from harness.hunting.space import SearchSpace, runnable
 from harness.planning.spec import RunSpec
+from nemeses.phrases import listing
 from nemeses.types import upgrade
 
+PART = "faults"
 CRASHES = ("kill", "restart")
 """Every system must start again after these. They come first, because most mistakes show in them."""
 KEEPS_DATA = "the server stores each write before it acknowledges it, and that `command` keeps its data"
@@ -32,6 +34,7 @@ TO_CHECK = {
 }
 """fault type -> what is most often wrong with the setup if a third-party system's results are wrong under it"""
 UPGRADE_S = 10.0
+REASON_MAX = 500
 
 
 def planned(space: SearchSpace, seed: int) -> dict[str, RunSpec]:
@@ -75,26 +78,65 @@ def _run(space: SearchSpace, name: str, workload: str, seed: int) -> RunSpec:
     return replace(spec, faults=[fault], time_limit=(fault.end_ms + first_pass.CALM_MS) / 1000)
 
 
-def row_of(family: str, spec: RunSpec, result: Entry | Failure) -> Row:
-    """Return what a run shows about its fault type. A failure of the system is no mistake in its setup."""
-    leave_out = f"leave it out with --promise skip_faults={family}"
+def rows(specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | Failure]) -> list[Row]:
+    """Return what the runs that have ended show about their faults. A failure of the system is a warning."""
+    working: list[str] = []
+    failed: dict[str, Entry] = {}
+    others: list[Row] = []
+    for family in filter(ended.__contains__, specs):
+        result = ended[family]
+        if row := _trouble(family, specs[family], result):
+            others.append(row._replace(text=f"{family}: {row.text}"))
+        elif isinstance(result, Entry) and result.verdict == "invalid":
+            failed[family] = result
+        else:
+            working.append(family)
+    found = [Row(PART, Status.OK, ", ".join(working))] if working else []
+    if failed:
+        found.append(_of_failures(specs, failed))
+    return found + others
+
+
+def _trouble(family: str, spec: RunSpec, result: Entry | Failure) -> Row | None:
+    """Say what has kept a run from testing the system under its fault; None if nothing has."""
     if isinstance(result, Failure):
         if result.at_start and family in AT_START:
-            text = f"the nodes do not start with this fault enabled: {result.message}; correct that, or {leave_out}"
-            return Row(family, Status.MISSING, text)
-        return Row(family, Status.PROBLEM, with_advice(result.message))
+            remedy = f"correct that, or leave it out with --promise skip_faults={family}"
+            text = f"the nodes do not start with this fault enabled: {result.message}; {remedy}"
+            return Row(PART, Status.MISSING, text)
+        return Row(PART, Status.PROBLEM, with_advice(result.message))
     again = [f"next: {result.replay}"]
     if result.verdict == "invalid":
         if family in CRASHES and result.sign == "startup:panic" and not is_doubtful(result, spec):
-            return Row(family, Status.PROBLEM, f"a node does not start again: {result.brief}", again)
-        may_be_setup = family in TO_CHECK and not (spec.simulated or result.is_liveness)
-        check = f"check that {TO_CHECK[family]}; " if may_be_setup else ""
-        text = f"the run failed; {check}if the system does not promise to survive this fault, {leave_out}"
-        return Row(family, Status.WARNING, text, [result.brief, *again])
+            return Row(PART, Status.PROBLEM, f"a node does not start again: {_reason(result)}", again)
+        return None
     if result.undecided == "run":  # the user's code raised an exception
-        return Row(family, Status.PROBLEM, result.why, again)
+        return Row(PART, Status.PROBLEM, result.why, again)
     if result.verdict == "unknown" and result.undecided != "bite":
-        return Row(family, Status.WARNING, f"the run had no verdict: {result.brief}", again)
+        return Row(PART, Status.WARNING, f"the run had no verdict: {_reason(result)}", again)
     if not any(counts.effective for counts in result.bite.values()):
-        return Row(family, Status.NOTE, "it was injected once, but had no effect")
-    return Row(family, Status.OK, "")
+        return Row(PART, Status.NOTE, "it was injected once, but had no effect")
+    return None
+
+
+def _of_failures(specs: Mapping[str, RunSpec], failed: Mapping[str, Entry]) -> Row:
+    """Return one row for all invalid runs, so that one flag leaves out all of their faults."""
+    checks = dict.fromkeys(
+        f"check that {TO_CHECK[family]}"
+        for family, result in failed.items()
+        if family in TO_CHECK and not (specs[family].simulated or result.is_liveness)
+    )
+    leave_out = f"if it does not promise to survive that, pass --promise skip_faults={','.join(failed)}"
+    text = "; ".join([f"the system failed under {listing(list(failed))}", *checks, leave_out])
+    details = [
+        line
+        for family, result in failed.items()
+        for line in (f"{family}: {_reason(result)}", f"next: {result.replay}")
+    ]
+    return Row(PART, Status.WARNING, text, details)
+
+
+def _reason(result: Entry) -> str:
+    """Return the first sentences of why a run was not valid. Its replay prints the others."""
+    end = result.why.rfind(". ", 0, REASON_MAX)
+    return result.why[: end + 1] if len(result.why) > REASON_MAX and end > 0 else result.why

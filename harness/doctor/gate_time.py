@@ -21,7 +21,15 @@ Timed = tuple[RunSpec, float]
 """a run, and the seconds that it took"""
 
 
-def row(space: SearchSpace, ended: Sequence[Timed], clusters: int, floor: Floor, preparation_s: float) -> Row:
+def row(
+    space: SearchSpace,
+    ended: Sequence[Timed],
+    clusters: int,
+    floor: Floor,
+    preparation_s: float,
+    *,
+    has_builds: bool,
+) -> Row:
     """Return the estimate, from what the ``ended`` runs took beyond their main phases."""
     overhead_s = max(0.0, median(took_s - _main_s(spec) for spec, took_s in ended))
     runs_s = [_main_s(spec) + overhead_s for spec in _first_pass(space)] or [overhead_s]
@@ -30,19 +38,21 @@ def row(space: SearchSpace, ended: Sequence[Timed], clusters: int, floor: Floor,
     costs_s = costs.PAIRS_MIN * (costs.RUN_S + overhead_s) * PAIR / min(PAIR, clusters) / COSTS_SHARE
     minutes = math.ceil((preparation_s + max(hunt_s, costs_s)) / 60)
     budget = floor.budget_s / 60
-    text = f"a gate needs about {count(minutes, 'minute')} here, with {count(clusters, 'cluster')} at once"
+    needs = f"a gate needs about {count(minutes, 'minute')} here, with {count(clusters, 'cluster')} at once"
     if minutes > budget:
-        return Row("time", Status.WARNING, f"{text}, but has {budget:g}; pass --minutes {minutes}")
-    return Row("time", Status.OK, f"{text}; {_job_limit(floor)}, plus two builds")
+        return Row("time", Status.WARNING, f"{needs}, but its budget is {budget:g}; pass --minutes {minutes}")
+    limit = _job_limit(floor) + (", plus the time to build both versions" if has_builds else "")
+    return Row("time", Status.OK, f"{needs}, so --minutes {budget:g} is enough", [limit])
 
 
 def simulated_row(floor: Floor) -> Row:
-    return Row("time", Status.OK, f"a gate simulates as many runs as fit; {_job_limit(floor)}")
+    text = f"a gate simulates as many runs as fit in --minutes {floor.budget_s / 60:g}"
+    return Row("time", Status.OK, text, [_job_limit(floor)])
 
 
 def _job_limit(floor: Floor) -> str:
     longest = math.ceil((floor.budget_s + floor.extra_s) / 60)
-    return f"with its budget of {floor.budget_s / 60:g}, allow its job {count(longest, 'minute')}"
+    return f"it can run over that budget, so give its CI job {count(longest, 'minute')}"
 
 
 def _main_s(spec: RunSpec) -> float:

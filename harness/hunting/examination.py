@@ -30,7 +30,7 @@ from harness.hunting.space import SearchSpace
 from harness.hunting.trials import TRIAL_S, contained, outcome, trial_of
 from harness.live.cluster import LiveCluster
 from harness.live.leftovers import run_scratch
-from harness.live.members.start_failures import advice_for, explain_exit
+from harness.live.members.start_failures import advice_for, explain_exit, explain_stalls
 from harness.planning.environment import Cluster
 from harness.planning.guest import natively
 from harness.planning.plan import Plan, make_plan
@@ -113,21 +113,22 @@ def _examine(space: SearchSpace, workload: str, say: Callable[[str], None]) -> E
         spec = replace(spec, rate=space.base.rate if "rate" in space.stated else RATE)
     planned = make_plan(natively(spec))
     found = Examination(workload, len(planned.spec.node_names()), checked=[START])
-    began = time.monotonic()
+    began, created = time.monotonic(), time.time()
 
     async def main(opened: Cluster) -> None:
         cluster = cast("LiveCluster", opened)
         cluster.startup.on_slow = lambda text: say(f"still waiting, because the nodes keep logging: {text}")
         await cluster.start_all()
         found.start_s = time.monotonic() - began
-        await _look(planned, cluster, found, may_kill="kill" in space.faults)
+        await _look(planned, cluster, found, created, may_kill="kill" in space.faults)
+        found.logs = last_logs(Path(folder))  # without the errors that stopping the cluster causes
 
     with run_scratch() as folder:
         try:
             planned.environment.drive(planned, Path(folder), BytesIO(), [], lambda *_: None, main)
         except (UsageError, UserFileError) as e:
             found.mistakes.append(Mistake(found.checked[-1], with_advice(str(e)), Severity.FATAL))
-        found.logs = last_logs(Path(folder))
+        found.logs = found.logs or last_logs(Path(folder))
     return found
 
 
@@ -137,7 +138,10 @@ def with_advice(error: str) -> str:
     return error if advice in error else f"{error}; {advice}"
 
 
-async def _look(planned: Plan, cluster: LiveCluster, found: Examination, *, may_kill: bool) -> None:
+async def _look(
+    planned: Plan, cluster: LiveCluster, found: Examination, created: float, *, may_kill: bool
+) -> None:
+    """``created`` is the Unix time at which the nodes were first started."""
     recorder, began = Recorder(None, unbuffered=False), time.time()
     reason, results = await outcome(planned, cluster, recorder)
     history = found.history = recorder.ops
@@ -145,12 +149,18 @@ async def _look(planned: Plan, cluster: LiveCluster, found: Examination, *, may_
         found.mistakes.append(Mistake(START, f"without any fault, {exited}", Severity.FATAL))
         return
     writers = client_mistakes.writing_nodes(history, planned.workload.reads)
-    if writers and node_surroundings.is_visible(planned):
+    is_visible = node_surroundings.is_visible(planned)
+    if is_visible and writers:
         found.checked.append(DATA)
         found.mistakes += _of_data(planned, cluster, began, may_kill=may_kill)
+    elif is_visible and (misplaced := node_surroundings.misplaced_data(cluster, created)):
+        found.checked.append(DATA)  # without writes, only a mistake says something about the data
+        found.mistakes.append(Mistake(DATA, misplaced))
     found.checked.append(REQUESTS)
     probed = await register_probe.wrong_result(planned, cluster, history) if planned.sut.is_probed else ""
-    found.mistakes += _of_requests(planned, history, reason, results, probed)
+    found.mistakes += (
+        _with_stall(one, cluster) for one in _of_requests(planned, history, reason, results, probed)
+    )
     if not (writers and planned.sut.is_probed):
         return
     if node_surroundings.has_leads(planned):
@@ -182,7 +192,7 @@ def _of_data(planned: Plan, cluster: LiveCluster, began: float, *, may_kill: boo
     elif may_kill and not node_surroundings.uses_data_directory(cluster, began):
         text = (
             "no node wrote to its data directory while it served; make the server keep its data in `place.folder`, "
-            "or if it promises no durability, pass --promise skip_faults=kill,restart"
+            "or if it promises no durability, pass --promise skip_faults=kill,restart,power-loss"
         )
         yield Mistake(DATA, text, Severity.WARNING)
     if planned.sut.max_clusters != 1 and (shared := node_surroundings.shared_port(planned, cluster)):
@@ -216,6 +226,14 @@ def _of_requests(
     elif planned.sut.is_probed:
         for text in refusals:
             yield Mistake(REQUESTS, text, Severity.WARNING)
+
+
+def _with_stall(mistake: Mistake, cluster: LiveCluster) -> Mistake:
+    """If requests are not served at all, add the cause that some node has logged."""
+    logs = {node: cluster.folders[node] / LOG_FILE for node in cluster.members}
+    if mistake.severity is Severity.FATAL and (stall := explain_stalls(logs)):
+        return mistake._replace(text=f"{mistake.text}; {stall}")
+    return mistake
 
 
 def _of_clients(history: Sequence[Op]) -> list[Op]:

@@ -66,11 +66,13 @@ def never_served(history: Sequence[Op]) -> str:
         by_kind[op.f].append(op)
     failing = {f: ops for f, ops in by_kind.items() if all(op.type != "ok" for op in ops)}
     unanswered = {f: ops for f, ops in failing.items() if not any(map(answers, ops))}
+    has_peers = len({op.node for op in _clients(history, "invoke")}) > 1
     if by_kind and failing == by_kind and unanswered:
-        return f"no request succeeded: {_explained([op for ops in unanswered.values() for op in ops])}"
+        failed = [op for ops in unanswered.values() for op in ops]
+        return f"no request succeeded: {_explained(failed, has_peers=has_peers)}"
     for f, ops in unanswered.items():
         if len(ops) >= ATTEMPTS_MIN:
-            return f"no `{f}` succeeded: {_explained(ops)}"
+            return f"no `{f}` succeeded: {_explained(ops, has_peers=has_peers)}"
     for f, ops in failing.items():
         if sum(map(answers, ops)) >= ANSWERS_MIN:
             return _missing_results(history) or f"no `{f}` succeeded: {common_error(ops)}"
@@ -114,7 +116,7 @@ def common_error(ops: Sequence[Op]) -> str:
     return texts.most_common(1)[0][0]
 
 
-def _explained(failed: Sequence[Op]) -> str:
+def _explained(failed: Sequence[Op], *, has_peers: bool) -> str:
     """Quote the usual error of operations that the nodes should have served, and say what causes it."""
     error = common_error(failed)
     if any(isinstance(op.error, list | tuple) and op.error[0] == MALFORMED_REPLY for op in failed):
@@ -128,9 +130,12 @@ def _explained(failed: Sequence[Op]) -> str:
     elif error.endswith(REJECTED):
         advice = "`invoke` returned False each time; raise OSError with the server's response to see why"
     elif ErrorKind.TIMEOUT in classify(error) or "timeout" in error.lower():
-        advice = "check that the client sends whole requests, and that the nodes reach each other"
+        advice = "check that the client sends whole requests"
+        if has_peers:
+            advice += ", and that the nodes reach each other"
     elif ErrorKind.UNAVAILABLE in classify(error):
-        advice = "check that the nodes form a cluster, and that `ready` waits for that"
+        serving = "the nodes form a cluster" if has_peers else "the node is set up to serve alone"
+        advice = f"check that {serving}, and that `ready` waits for that"
     else:
         return error
     return f"{error}; {advice}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from textwrap import shorten
 from typing import NamedTuple
@@ -16,6 +16,11 @@ SHORT_LOG_LINES = 4
 QUOTE_MAX = 400
 HELP = re.compile(r"(usage|use|options):", re.IGNORECASE)
 """begins a program's help text"""
+ERROR = re.compile(
+    r"(error|exception)\b|\b(fatal|panic|failed|cannot|can't|could not|unable|refused|denied)\b| [EC] \| ",
+    re.IGNORECASE,
+)
+"""occurs in a line that reports an error"""
 
 
 class Cause(NamedTuple):
@@ -103,6 +108,17 @@ def explain_stall(log: Path) -> str:
             if cause.may_go_on and re.search(cause.words, line, re.IGNORECASE):
                 return f"{cause.advice}; it logged: {shorten(line, QUOTE_MAX, placeholder=' ...')}"
     return ""
+
+
+def explain_stalls(logs: Mapping[str, Path]) -> str:
+    """Apply ``explain_stall`` to each node's log, and return the first explanation; "" if there is none."""
+    return next((f"on {node}, {stall}" for node, log in logs.items() if (stall := explain_stall(log))), "")
+
+
+def error_lines(log: str) -> list[str]:
+    """Return the lines of a log that report an error or a usual cause."""
+    lines = before_help(log[-LOG_BYTES:].splitlines())
+    return [line for line in lines if ERROR.search(line) or advice_for(line)]
 
 
 def _lines(log: Path) -> list[str]:
