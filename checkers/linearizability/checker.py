@@ -53,6 +53,7 @@ KINDS = {
     "rule out its expected value",
     "resurrected value (a write took effect twice)": "a value reappeared after a newer one, as if its write "
     "took effect twice or the newer write was undone",
+    "resurrected initial value": "the initial value reappeared after a newer one, as if a write was undone",
     **{declared.name: declared.meaning for declared in ANOMALIES.types},  # of append-only lists
 }
 TITLES = {

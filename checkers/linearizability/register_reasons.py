@@ -107,6 +107,9 @@ def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) ->
     strong = bool((changed[back] != NONE).any()) or (agreed and bool((nodes != nodes[0]).any()))
     replaced = value(thaw(objects.effects.value(int(new))))
     if (seen == new).any():
+        if strong and not (put[:until] == code).any():
+            hint = f"Other operations also saw {old} reappear, as if the write of {replaced} was undone."
+            return Reason("resurrected initial value", why, [hint])
         if strong:
             hint = (
                 f"Other operations also saw {old} reappear. Either the write of {old} took effect twice, or "

@@ -82,7 +82,8 @@ class RaftInvariants(ElectionRules):
         ),
         _invariant("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
         _invariant(
-            "CommittedIsDurable", "a committed entry was not, or no longer, durably stored on a majority"
+            "CommittedIsDurable",
+            "a committed entry was removed from a log, or not durably stored on a majority",
         ),
         _invariant("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
         _invariant(

@@ -42,8 +42,15 @@ def cause(case: Case, found: Findings) -> str:
     if case.experiments is not None and (replayed := _replayed(case.experiments)):
         return replayed
     if all(fault.start is None for fault in without_scripts(found.faults)):
-        return "No fault was injected, but a script controlled the timers and the delivery of messages."
+        return _only_scripts(found.faults)
     return _without_replays(case, found) if case.experiments is None else ""
+
+
+def _only_scripts(faults: Sequence[Fault]) -> str:
+    """Say how long the scripts were in control, because the failure may have come after their end."""
+    stops = [fault.stop for fault in faults if fault.start is not None]
+    until = "" if None in stops else f" until {prose.seconds(max(stop or 0 for stop in stops))} s"
+    return f"No fault was injected, but a script controlled the timers and the delivery of messages{until}."
 
 
 def support_of_cause(case: Case, found: Findings) -> References:

@@ -161,7 +161,7 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     )  # without its rates, it seems to hit every message
     clause = msgspec.structs.replace(fault.phrase, subject=subject, brief=brief).clause
     start = fault.start or 0
-    parts = [f"{clause} ({fault.type}, {prose.span(start, fault.stop, 3)})"]
+    parts = [f"{clause} ({fault.type}, {prose.span(start, fault.disk_healed or fault.stop, 3)})"]
     is_described = fault.family == "step" and fault.struck is not None
     if is_described or fault.type in (
         STEPPED,

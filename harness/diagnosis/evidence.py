@@ -163,7 +163,7 @@ def _of_loss(worst: Incident, loss: Loss) -> Proof:
     details = []
     is_one_of_many = len(damage.writes) > 1
     if is_one_of_many:
-        dated = prose.span(damage.start, damage.stop)
+        dated = prose.span(damage.start, damage.stop, 3)
         details.append(
             f"The {write.invoke.f} of {element} is one of the affected writes, which date from {dated}."
         )

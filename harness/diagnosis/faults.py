@@ -29,7 +29,7 @@ from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
 from nemeses.steps import ROUNDS, Step, recorded_steps
-from nemeses.types import start_order, upgrade
+from nemeses.types import disk, start_order, upgrade
 from nemeses.types.request import FOLLOW_UPS, RETRY
 from nemeses.types.step import SHUTDOWN
 from nodes.wal_files import marker
@@ -68,6 +68,8 @@ class Fault(msgspec.Struct):
     indexes: list[int] = []
     dated_by: list[int] = []
     """The positions in the history of the responses that show when the fault had ended."""
+    disk_healed: int | None = None
+    """When a full, failing or slow disk worked again. ``stop`` also includes the restart that follows."""
     takes: tuple[str, ...] = ()
     """The capabilities that the targets lose during the fault, such as ``MESSAGES`` for a partition."""
     rank: int = 0
@@ -229,6 +231,7 @@ def _fault(
         seen=seen,
         after=_describe_availability(measured, _pause_after(fault, case)),
         indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
+        disk_healed=_disk_healed(fault),
         takes=fault.takes,
         rank=wording.rank,
         lost_writes={
@@ -260,6 +263,11 @@ def _fault(
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
+
+
+def _disk_healed(fault: checkers.faults.Fault) -> int | None:
+    is_damage = fault.detail.get("shape") in (*disk.DAMAGES, disk.LOST_SNAPSHOTS)
+    return fault.until if fault.stop and fault.family == disk.FAMILY.name and not is_damage else None
 
 
 def _shown_detail(detail: dict[str, Any]) -> dict[str, Any]:

@@ -34,7 +34,15 @@ from harness.diagnosis.interventions import interventions
 from harness.diagnosis.nearby_faults import NEAR_NS
 from harness.diagnosis.references import Reference
 from harness.storage import logs, run_reader
-from harness.storage.messages_file import DELIVERED, MESSAGE, MESSAGES_FILE, REQUEST, TIMER, read_messages
+from harness.storage.messages_file import (
+    DELIVERED,
+    MESSAGE,
+    MESSAGES_FILE,
+    REQUEST,
+    TIMER,
+    Activity,
+    read_messages,
+)
 from harness.storage.redaction import Redactor
 from splitbrain_io.printable import printable
 
@@ -59,7 +67,7 @@ class Story(NamedTuple):
     logged: Event | None
     """a stack trace's exception that is not among the events"""
     error: Event | None
-    """without any stack trace or exit: an error that a real node logged"""
+    """without an exit or a timely stack trace: an error that a real node logged"""
 
 
 def story(case: Case, found: Findings) -> Story:
@@ -70,7 +78,8 @@ def story(case: Case, found: Findings) -> Story:
     # The nearest fault of each type counts for more than context does.
     leading = max(2, len({fault.type for fault in found.blamed}))
     since = min(event.time for event in essential)
-    needed = list(dict.fromkeys([*essential, *_circumstances(case, found, faults)]))
+    altered = altered_message(case, found)
+    needed = list(dict.fromkeys([*essential, *_circumstances(case, found, faults, altered)]))
     exception, time = _logged_exception(case, worst, needed)
     until = max(event.time for event in essential)
     is_near = time is not None and since - NEAR_NS <= time <= until + LOG_LAG_NS
@@ -78,11 +87,17 @@ def story(case: Case, found: Findings) -> Story:
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
     ranked = [*needed, *logged, *faults[:leading], *elections, *further, *faults[leading:]]
     chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[: max(EVENTS_MAX, len(needed))], found)
-    if worst.events and len(chosen) < EVENTS_MAX:
+    # After an altered message, any message that a node received would be mistaken for that one.
+    if worst.events and len(chosen) < EVENTS_MAX and not altered:
         chosen += input_of_step(case, worst.events[0 if worst.is_exception else -1])
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
     chosen = [*reversed(context), *chosen]
     unlisted = None if exception is None or exception in chosen else _dated(exception, time)
+    error = _logged_error(case, found) if case.is_real and not _has_exit(chosen, found) else None
+    if error is not None and error.time <= until + LOG_LAG_NS < (time or 0):
+        unlisted = None  # a stack trace that follows the evidence says less than an error during it
+    elif exception is not None:
+        error = None
     # Within an instant, the faults come first, then the context, and then the evidence.
     ordered = sorted(chosen, key=lambda event: (event.time, event not in faults, event in essential))
     return Story(
@@ -90,19 +105,19 @@ def story(case: Case, found: Findings) -> Story:
         sum(event in faults for event in chosen),
         details,
         unlisted,
-        _logged_error(case, found)
-        if case.is_real and exception is None and not _has_exit(chosen, found)
-        else None,
+        error,
     )
 
 
-def _circumstances(case: Case, found: Findings, faults: Sequence[Event]) -> Iterator[Event]:
+def _circumstances(
+    case: Case, found: Findings, faults: Sequence[Event], altered: Sequence[Event]
+) -> Iterator[Event]:
     """Yield the events that no summary may lack, besides the evidence. A minimized run needs all its faults."""
     yield from faults if case.is_shrunk else faults[:1]
     if found.exit is not None:
         yield of_exit(found.exit)
         yield from (of_fault(fault, found) for fault in found.exit.faults)
-    yield from altered_message(case, found)
+    yield from altered
     yield from interventions(case, found)
 
 
@@ -233,16 +248,34 @@ def _variant(body: Mapping[str, Any]) -> str:
     return f" ({prose.cut(', '.join(fields), prose.VALUE_MAX)})" if fields else ""
 
 
+def _overtaken_by(message: Activity, earlier: Sequence[Activity]) -> int | None:
+    """Return the line of a message of the same type and link that was sent later but delivered ``earlier``."""
+    if message.kind != MESSAGE or message.sent_ns is None:
+        return None
+    for line, one in enumerate(earlier, 1):
+        is_alike = (one.src, one.dst, one.type) == (message.src, message.dst, message.type)
+        if is_alike and one.fate == DELIVERED and (one.sent_ns or 0) > message.sent_ns:
+            return line
+    return None
+
+
 def input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
     """Yield the message, request or timer that a node handled at the time of the violation, if that was recorded."""
     inputs = []
-    for line, one in enumerate(read_messages(case.directory) if case.directory else (), 1):
+    activities = read_messages(case.directory) if case.directory else []
+    for line, one in enumerate(activities, 1):
         if one.time_ns != step.time or (one.step and step.step and one.step != step.step):
             continue
         if one.kind in (MESSAGE, REQUEST) and one.dst == step.node and one.fate == DELIVERED:
             sender = client_words(one.src) if one.kind == REQUEST else one.src
             text = f"{step.node} received the {one.kind} {one.type} from {sender}{_variant(one.body)}"
-            inputs.append(at_moment(step.time, text, (Reference(MESSAGES_FILE, line),), step.node))
+            support = [Reference(MESSAGES_FILE, line)]
+            if newer := _overtaken_by(one, activities[: line - 1]):
+                text += (
+                    f", which was sent at {prose.seconds(one.sent_ns or 0)} s and arrived after a newer one"
+                )
+                support.append(Reference(MESSAGES_FILE, newer))
+            inputs.append(at_moment(step.time, text, references.joined(support), step.node))
         elif one.kind == TIMER and one.src == step.node:
             text = f"the timer {one.type} fired on {step.node}"
             inputs.append(at_moment(step.time, text, (Reference(MESSAGES_FILE, line),), step.node))

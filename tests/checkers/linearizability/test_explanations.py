@@ -171,6 +171,19 @@ def test_a_value_that_all_see_again_is_no_stale_read(more, kind, impossible):
     assert anomaly.data["impossible"] == impossible
 
 
+def test_an_initial_value_that_all_see_again_is_not_blamed_on_a_repeated_write():
+    steps = [
+        ("write", 2, None, 2, 3),
+        ("read", None, 2, 4, 5),
+        ("read", None, None, 6, 7),
+        ("read", None, None, 8, 9),
+    ]
+    (anomaly,) = check(on_nodes(steps, {2: "n1", 3: "n2"})).anomalies
+    assert anomaly.data["kind"] == "resurrected initial value"
+    assert mentions(anomaly.explanation, "write of 2", "undone")
+    assert not mentions(anomaly.explanation, "twice")
+
+
 def test_a_write_that_was_applied_twice_lets_two_cas_of_it_succeed():
     steps = [("write", 1, None, 0, 3), ("cas", (1, 2), None, 1, 2), ("cas", (1, 3), None, 4, 5)]
     (anomaly,) = check(history(steps)).anomalies

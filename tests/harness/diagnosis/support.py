@@ -49,7 +49,8 @@ def _missing(text, records, nodes):
 
 def _times(records):
     """Return the times in the records, and those that follow from a time and a length in them."""
-    moments = [value for name, value in _fields(records) if name in ("time", "since") or name.endswith("_ns")]
+    names = ("time", "since", "until")
+    moments = [value for name, value in _fields(records) if name in names or name.endswith("_ns")]
     lengths = [0]
     for name, value in _fields(records):
         unit = {"down_ms": MS, "delay_ms": MS, "at_us": 1000, "allowance_ns": 1}.get(name)
