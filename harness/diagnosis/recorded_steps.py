@@ -46,11 +46,11 @@ def _sent_before_sync(faults: Sequence[Fault], seen: int, activities: Sequence[A
         for write in reversed(pending):  # the earlier ones may have survived
             if sent := _early_response(write, crash, activities):
                 records = dict.fromkeys(name for record in write.body.get("records", ()) for name in record)
-                names = prose.listing([f"`{name}`" for name in records])
-                written = f" of the record{'s' * (len(records) > 1)} {names}" if records else ""
+                names = "/".join(records)
+                written = f"`{names}` record" if names else "write"
                 text = (
                     f"{sent.src} sent {sent.type} to {sent.dst} at {prose.seconds(sent.sent_ns or 0)} s, before its "
-                    f"write{written} was synced. It lost power at {prose.seconds(at)} s, "
+                    f"{written} was synced. It lost power at {prose.seconds(at)} s, "
                     "with that write still unsynced."
                 )
                 return _citing(text, [sent, write, crash], activities)
