@@ -254,10 +254,10 @@ class Checkup:
                 ended[family] = result
                 if space.base.simulated and isinstance(result, Entry) and len(ended) == 1:
                     self.rows.append(self._determinism(specs[family], result))
-                if has_problem(fault_trials.rows(specs, ended)):
+                if has_problem(fault_trials.rows(space, specs, ended)):
                     break
         finally:  # also after an error of ours
-            rows = fault_trials.rows(specs, ended)
+            rows = fault_trials.rows(space, specs, ended)
             self.rows += rows
         if (untried := [family for family in specs if family not in ended]) and not has_problem(rows):
             text = f"no time was left for {', '.join(untried)}; try them with --nemesis"

@@ -12,7 +12,7 @@ from harness.campaigns.side_by_side import is_doubtful
 from harness.doctor.rows import Row, Status
 from harness.gating.real.runs import plain_run
 from harness.hunting import first_pass
-from harness.hunting.examination import with_advice
+from harness.hunting.examination import flag_to_skip, with_advice
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.real_state import PassRun
 from harness.hunting.risky_faults import AT_START
@@ -78,14 +78,14 @@ def _run(space: SearchSpace, name: str, workload: str, seed: int) -> RunSpec:
     return replace(spec, faults=[fault], time_limit=(fault.end_ms + first_pass.CALM_MS) / 1000)
 
 
-def rows(specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | Failure]) -> list[Row]:
+def rows(space: SearchSpace, specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | Failure]) -> list[Row]:
     """Return what the runs that have ended show about their faults. A failure of the system is a warning."""
     working: list[str] = []
     failed: dict[str, Entry] = {}
     others: list[Row] = []
     for family in filter(ended.__contains__, specs):
         result = ended[family]
-        if row := _trouble(family, specs[family], result):
+        if row := _trouble(space, family, specs[family], result):
             others.append(row._replace(text=f"{family}: {row.text}"))
         elif isinstance(result, Entry) and result.verdict == "invalid":
             failed[family] = result
@@ -93,15 +93,15 @@ def rows(specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | Failure]) -> 
             working.append(family)
     found = [Row(PART, Status.OK, ", ".join(working))] if working else []
     if failed:
-        found.append(_of_failures(specs, failed))
+        found.append(_of_failures(space, specs, failed))
     return found + others
 
 
-def _trouble(family: str, spec: RunSpec, result: Entry | Failure) -> Row | None:
+def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | Failure) -> Row | None:
     """Say what has kept a run from testing the system under its fault; None if nothing has."""
     if isinstance(result, Failure):
         if result.at_start and family in AT_START:
-            remedy = f"correct that, or leave it out with --promise skip_faults={family}"
+            remedy = f"correct that, or leave it out with {flag_to_skip(space, [family])}"
             text = f"the nodes do not start with this fault enabled: {result.message}; {remedy}"
             return Row(PART, Status.MISSING, text)
         return Row(PART, Status.PROBLEM, with_advice(result.message))
@@ -119,14 +119,14 @@ def _trouble(family: str, spec: RunSpec, result: Entry | Failure) -> Row | None:
     return None
 
 
-def _of_failures(specs: Mapping[str, RunSpec], failed: Mapping[str, Entry]) -> Row:
+def _of_failures(space: SearchSpace, specs: Mapping[str, RunSpec], failed: Mapping[str, Entry]) -> Row:
     """Return one row for all invalid runs, so that one flag leaves out all of their faults."""
     checks = dict.fromkeys(
         f"check that {TO_CHECK[family]}"
         for family, result in failed.items()
         if family in TO_CHECK and not (specs[family].simulated or result.is_liveness)
     )
-    leave_out = f"if it does not promise to survive that, pass --promise skip_faults={','.join(failed)}"
+    leave_out = f"if it does not promise to survive that, pass {flag_to_skip(space, failed)}"
     text = "; ".join([f"the system failed under {listing(list(failed))}", *checks, leave_out])
     details = [
         line

@@ -7,7 +7,7 @@ hooks agree with the requests, what the client makes of a lost connection, and w
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from functools import partial
 from io import BytesIO
@@ -48,6 +48,7 @@ LATE_SHARE = 0.9
 FAILURE_MAX = 400
 PROMISE_LESS = "correct the system or its client, or if it promises less, pass --promise consistency=..."
 AT_EVERY_START = "`command` runs at every start, so initialize the data only if `place.starts` is 1"
+NEED_DURABILITY = ("kill", "restart", "power-loss")
 START, DATA, REQUESTS, HOOKS, OUTCOMES, RESTART = "start", "data", "requests", "hooks", "outcomes", "restart"
 """the parts of a setup, in the order in which a mistake in one may cause trouble in the next"""
 
@@ -120,7 +121,7 @@ def _examine(space: SearchSpace, workload: str, say: Callable[[str], None]) -> E
         cluster.startup.on_slow = lambda text: say(f"still waiting, because the nodes keep logging: {text}")
         await cluster.start_all()
         found.start_s = time.monotonic() - began
-        await _look(planned, cluster, found, created, may_kill="kill" in space.faults)
+        await _look(planned, cluster, found, created, space)
         found.logs = last_logs(Path(folder))  # without the errors that stopping the cluster causes
 
     with run_scratch() as folder:
@@ -138,10 +139,16 @@ def with_advice(error: str) -> str:
     return error if advice in error else f"{error}; {advice}"
 
 
+def flag_to_skip(space: SearchSpace, faults: Iterable[str]) -> str:
+    """Return the flag that leaves out ``faults``. It replaces the system's list, so it repeats that."""
+    return f"--promise skip_faults={','.join(dict.fromkeys([*space.system.promises.skip_faults, *faults]))}"
+
+
 async def _look(
-    planned: Plan, cluster: LiveCluster, found: Examination, created: float, *, may_kill: bool
+    planned: Plan, cluster: LiveCluster, found: Examination, created: float, space: SearchSpace
 ) -> None:
     """``created`` is the Unix time at which the nodes were first started."""
+    may_kill = "kill" in space.faults
     recorder, began = Recorder(None, unbuffered=False), time.time()
     reason, results = await outcome(planned, cluster, recorder)
     history = found.history = recorder.ops
@@ -151,8 +158,10 @@ async def _look(
     writers = client_mistakes.writing_nodes(history, planned.workload.reads)
     is_visible = node_surroundings.is_visible(planned)
     if is_visible and writers:
-        found.checked.append(DATA)
-        found.mistakes += _of_data(planned, cluster, began, may_kill=may_kill)
+        has_data = node_surroundings.uses_data_directory(cluster, began)
+        found.mistakes += _of_data(planned, cluster, began, space, has_data=has_data)
+        if has_data or any(one.part == DATA for one in found.mistakes):
+            found.checked.append(DATA)
     elif is_visible and (misplaced := node_surroundings.misplaced_data(cluster, created)):
         found.checked.append(DATA)  # without writes, only a mistake says something about the data
         found.mistakes.append(Mistake(DATA, misplaced))
@@ -186,13 +195,15 @@ async def _look(
         )
 
 
-def _of_data(planned: Plan, cluster: LiveCluster, began: float, *, may_kill: bool) -> Iterator[Mistake]:
+def _of_data(
+    planned: Plan, cluster: LiveCluster, began: float, space: SearchSpace, *, has_data: bool
+) -> Iterator[Mistake]:
     if misplaced := node_surroundings.misplaced_data(cluster, began):
         yield Mistake(DATA, misplaced)
-    elif may_kill and not node_surroundings.uses_data_directory(cluster, began):
+    elif "kill" in space.faults and not has_data:
         text = (
             "no node wrote to its data directory while it served; make the server keep its data in `place.folder`, "
-            "or if it promises no durability, pass --promise skip_faults=kill,restart,power-loss"
+            f"or if it promises no durability, pass {flag_to_skip(space, NEED_DURABILITY)}"
         )
         yield Mistake(DATA, text, Severity.WARNING)
     if planned.sut.max_clusters != 1 and (shared := node_surroundings.shared_port(planned, cluster)):

@@ -103,10 +103,20 @@ def test_a_known_cause_comes_without_the_log_and_without_advice_to_wait(call):
 @pytest.mark.nightly
 def test_one_flag_leaves_out_all_faults_under_which_the_system_failed(call):
     forgetful = ("dict(map(json.loads, journal))", "{}")
-    called = doctor(call, forgetful, flags=["--nemesis=kill,restart", "--clusters=2"])
+    called = doctor(
+        call, forgetful, flags=["--nemesis=kill,restart", "--promise=skip_faults=clock", "--clusters=2"]
+    )
     assert called.code == 0, called
     [(part, text)] = rows(called, "warning")
     assert part == "faults"
-    assert "skip_faults=kill,restart" in text
+    assert "skip_faults=clock,kill,restart" in text
     assert "\u2026" not in called.out
     assert "build" not in called.out
+
+
+@pytest.mark.nightly
+def test_nodes_without_data_are_not_said_to_keep_them_well(call):
+    in_memory = ('Path(sys.argv[4], "journal")', 'Path("/dev/null")')
+    called = doctor(call, in_memory, flags=["--nemesis=pause"])
+    assert called.code == 0, called
+    assert "data" not in dict(rows(called, "ok"))
