@@ -11,7 +11,7 @@ from tests.command_line import Call, refused
 FLAGS = [
     ([], ["no command given"]),
     (["tset"], ["tset", "test"]),
-    (["frobnicate"], ["frobnicate", "test, hunt, run"]),
+    (["frobnicate"], ["frobnicate", "run, gate, hunt"]),
     (["cluster", "frobnicate"], ["frobnicate", "available commands: up, add, remove, replace, status"]),
     (["cluster", "up", "--nodes", "x"], ["cluster up: ", "--nodes"]),
     (["cluster"], ["Missing command", "available commands: up, add, remove, replace, status"]),

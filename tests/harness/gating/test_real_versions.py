@@ -193,6 +193,15 @@ def test_a_build_that_hangs_is_ended(project, monkeypatch):
         subjects("./kv", build="sleep 60; true")
 
 
+@pytest.fixture
+def without_handler():
+    """An earlier test may have run a command that handles SIGTERM itself."""
+    before = signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    yield
+    signal.signal(signal.SIGTERM, before)
+
+
+@pytest.mark.usefixtures("without_handler")
 def test_a_terminated_gate_ends_its_build(project, tmp_path_factory):
     noted = tmp_path_factory.mktemp("build") / "pid"
     project.edit("")
