@@ -398,12 +398,15 @@ class CampaignRunner:
             self._forget(job, excuse)
         elif isinstance(result, Failure) and result.at_start and shared:
             self._restart(job, result)
-        elif isinstance(result, Entry) and shared and is_doubtful(result, job.spec):
+        elif isinstance(result, Entry) and shared and self._needs_rerun(job, result):
             self._postpone(job, result)
         else:
             if first is not None:
                 _explain_rerun(result, first[1])
             self._finished(job, result)
+
+    def _needs_rerun(self, job: Job, entry: Entry) -> bool:
+        return is_doubtful(entry, job.spec) and not self._work.examines_failures
 
     def _forget(self, job: Job, why: str) -> None:
         if lane := self._lane_by_number.get(job.planned.number):

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from threading import Condition
-
-WHOLE = math.inf
-"""With this reservation, guests also wait until the campaign's runs have ended."""
 
 
 class SharedMachine:
@@ -85,7 +81,7 @@ class SharedMachine:
                 self._notify()
 
     def _fit(self, clusters: int) -> bool:
-        if self._is_taken or (WHOLE in self._reserved and self._of_campaign):
+        if self._is_taken:
             return False
         return self._of_campaign + self.guests + clusters <= max(self.limit, clusters)
 

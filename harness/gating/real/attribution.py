@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import partial
 
 from checkers.declarations import Severity
-from harness.campaigns.shared_machine import WHOLE
 from harness.diagnosis import declared
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding
@@ -91,7 +90,7 @@ class Attribution(Experiment):
         versions then always fail, and the second one can. Several threads may call this.
         """
         urgency = partial(self._urgency, run, arms)
-        place = Place(run, urgency, pairs=1 if run.is_doubtful else self._runs.pairs_that_fit([run]))
+        place = Place(run, urgency, pairs=self._runs.pairs_that_fit([run]))
         with self._queue.joined(place):
             self._queue.await_turn()
             place.is_suspect = urgency() is not Urgency.OLD
@@ -129,12 +128,9 @@ class Attribution(Experiment):
         return [self._cases[key] for key in keys if key in self._cases]
 
     def _made_frequent(self, run: Outcome, arms: Sequence[str]) -> Outcome | None:
-        """Return a run of the schedule under which a failure that may be new recurs most often, if any does.
-
-        A starved run must be repeated as it was, to be cleared.
-        """
+        """Return a run of the schedule under which a failure that may be new recurs most often, if any does."""
         place = self._queue.place
-        if not self._await_turn() or run.is_doubtful:
+        if not self._await_turn():
             return None
         unknown = self._unknown_signs(run)
         sign = next(iter(unknown), run.anomalies[0])
@@ -164,7 +160,9 @@ class Attribution(Experiment):
             of_base = {}
         if search.best is None or (shown := search.best.shown) is None or place.urgency() is Urgency.OLD:
             return None
-        only_this = replace(run, anomalies=[sign], side_effects=())
+        only_this = replace(
+            run, anomalies=[sign], side_effects=(), is_doubtful=run.is_doubtful and shown.is_doubtful
+        )
         return replace(only_this, spec=search.best.spec, directory=shown.directory, why=shown.why)
 
     def _see_repetitions_on_base(self, runs: Sequence[Outcome]) -> None:
@@ -194,7 +192,7 @@ class Attribution(Experiment):
         numbers = range(done, done + max(1, PAIR * pairs // len(arms)))
         specs = {arm: self._in_arm(run.spec, arm) for arm in arms}
         named = {f"{arm}-{number + 1}": with_timing(specs[arm], number) for number in numbers for arm in arms}
-        ended = dict(zip(named, self._execute(named, len(arms), is_alone=run.is_doubtful), strict=True))
+        ended = dict(zip(named, self._execute(named, len(arms)), strict=True))
         rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
         failure = run.failure(run.anomalies[0])
         place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
@@ -211,13 +209,11 @@ class Attribution(Experiment):
         subject = self._subject
         return {BASE: subject.on_base, CHANGE: subject.on_change, MIXED: subject.unmarked}[arm](spec)
 
-    def _execute(
-        self, specs: Mapping[str, RunSpec], together: int, *, is_alone: bool = False
-    ) -> Sequence[Outcome]:
-        """Execute a turn's runs. With ``is_alone``, the hunt pauses for them, unless their failure is old."""
-        place = self._queue.place
-        pauses_hunt = is_alone and place.urgency() is Urgency.UNDECIDED
-        with self._queue.executing(self._runs.machine, WHOLE if pauses_hunt else len(specs)):
+    def _execute(self, specs: Mapping[str, RunSpec], together: int) -> Sequence[Outcome]:
+        """Execute a turn's runs. The hunt begins no others while a lack of CPU may explain an undecided failure."""
+        place, machine = self._queue.place, self._runs.machine
+        pauses_hunt = place.run.is_doubtful and place.urgency() is Urgency.UNDECIDED
+        with self._queue.executing(machine, max(len(specs), machine.limit if pauses_hunt else 0)):
             ended = self._runs.execute(specs, len(specs), together)
         place.pairs = self._runs.pairs_that_fit(ended)
         return ended

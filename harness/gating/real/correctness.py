@@ -69,6 +69,7 @@ class RealHunt:
         )
         kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
+        self.scheduler.examines_failures = True
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
         self._extra_time = ExtraTime(self.scheduler)
         self._began = time.monotonic()

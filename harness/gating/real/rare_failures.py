@@ -22,6 +22,8 @@ from harness.shrinking.real_candidates import Failure, proof_of
 ENOUGH = 3
 """The search ends once a schedule has failed this often, or all together have so many more failures than passes."""
 RUNS_MAX = 30
+STARVED_RUNS_MAX = 8
+"""the most runs without a failure, if a lack of CPU time may explain the first one"""
 FIRST_TIMING = 1 << 32
 """In the guest, the comparison has the timings below this one."""
 USUAL_S = 1.5 * LENGTH_MS / 1000
@@ -48,6 +50,7 @@ class FrequencySearch:
 
     def __init__(self, run: Outcome, sign: str, shows: Callable[[Outcome], bool]) -> None:
         self._shows = shows
+        self._is_doubtful = run.is_doubtful
         self._candidates = [Candidate(spec) for spec in stronger_schedules(*_suspects(run, sign))]
         self._running: list[Candidate] = []
         self._timings = count(FIRST_TIMING)
@@ -57,7 +60,8 @@ class FrequencySearch:
         failures = [candidate.failed for candidate in self._candidates]
         runs = sum(candidate.begun for candidate in self._candidates)
         passes = runs - sum(failures)
-        return max(failures) >= ENOUGH or sum(failures) - passes >= ENOUGH or runs >= RUNS_MAX
+        most = STARVED_RUNS_MAX if self._is_doubtful and not any(failures) else RUNS_MAX
+        return max(failures) >= ENOUGH or sum(failures) - passes >= ENOUGH or runs >= most
 
     @property
     def best(self) -> Candidate | None:

@@ -25,7 +25,7 @@ from harness.campaigns.dask_copies import CopyPool, Task
 from harness.campaigns.jobs import Batch, Failure, Job, attempt, results, with_report
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.shared_machine import SharedMachine
-from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful
+from harness.campaigns.side_by_side import GAP_S, SideBySide, is_doubtful, saturates
 from harness.campaigns.worker_pool import LocalPool, warm_server
 from harness.comparing.sides import figures_of
 from harness.errors import UsageError
@@ -190,17 +190,20 @@ class Runs:
     def pairs_that_fit(self, ended: Sequence[Outcome]) -> int:
         """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts.
 
-        A failure that a lack of CPU may explain is unsound only on the base, where it would excuse a new one.
+        A failure that a lack of CPU may explain is unsound only on the base, where it would excuse a new one. Failed
+        nodes often spin, so their use counts only if no run has passed, and then leaves room for two pairs.
         """
         uses = [run.entry.use for run in ended if isinstance(run, Run) and run.entry and run.entry.use]
         is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
         if len(uses) < len(ended) or is_base_starved or not all(run.counts for run in ended):
             return 1
-        heaviest = replace(max(uses, key=lambda use: use.load), idle=None)
-        clusters = SideBySide(
-            None, heaviest, min(CLUSTERS_MAX, self.pool.capacity()), nodes=ended[0].spec.nodes
-        )
-        return max(1, min(clusters.limit, self.machine.limit) // PAIR)
+        passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
+        heaviest = replace(max(passed or uses, key=lambda use: use.load), idle=None)
+        most = min(CLUSTERS_MAX, self.pool.capacity(), self.machine.limit)
+        clusters = SideBySide(None, heaviest, most, nodes=ended[0].spec.nodes).limit
+        if not (passed or saturates(ended[0].spec)):
+            clusters = max(clusters, min(most, 2 * PAIR))
+        return max(1, clusters // PAIR)
 
     def execute(self, specs: Mapping[str, RunSpec], at_once: int = PAIR, together: int = PAIR) -> list[Run]:
         """Execute the named runs side by side, in groups that start ``together`` and take turns at who is first."""

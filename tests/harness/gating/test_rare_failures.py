@@ -18,6 +18,7 @@ from harness.gating.answers import Answer
 from harness.gating.attribution import BASE, CHANGE
 from harness.gating.real import runs as real_runs
 from harness.gating.real.attribution import Attribution
+from harness.gating.real.rare_failures import RUNS_MAX
 from harness.gating.real.repeated_lines import repeated_lines
 from harness.gating.real.runs import Run
 from harness.gating.real.stronger_schedules import stronger_schedules
@@ -105,6 +106,17 @@ def test_a_failure_that_the_base_shows_at_once_ends_the_search():
     cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["old"]
     assert sum(run.spec.faults != FAULTS for _, run in runs.ended) == 1
+
+
+def test_a_starved_failure_is_made_frequent_too_but_given_up_sooner():
+    starved = Run(SPEC, anomalies=[OUTAGE], is_doubtful=True)
+    attribution, _ = attribution_of(
+        lambda version, spec: {"anomalies": [OUTAGE] * (version == CHANGE and has_long_pause(spec))}
+    )
+    assert list(map(attribution.origin, attribution.examine(starved))) == ["new"]
+    attribution, runs = attribution_of(lambda *_: {})
+    assert list(map(attribution.origin, attribution.examine(starved))) == ["starved"]
+    assert sum(name.startswith("search") for name, _ in runs.ended) < RUNS_MAX / 2
 
 
 def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():

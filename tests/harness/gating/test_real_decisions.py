@@ -167,6 +167,14 @@ def test_only_light_pairs_run_at_once(use, pairs):
     assert runs.pairs_that_fit([Run(RunSpec(nodes=3), **starved)]) == 2
 
 
+def test_a_failed_node_that_spins_leaves_room_for_further_pairs():
+    runs = Runs(SimpleNamespace(capacity=lambda: 6), Path(), math.inf)
+    spinning = Run(RunSpec(nodes=3), anomalies=[LOST], entry=SimpleNamespace(use=Use(60, 60_000, 1)))
+    passed = Run(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 1, 1)))
+    assert runs.pairs_that_fit([spinning]) == 2
+    assert runs.pairs_that_fit([spinning, passed]) >= 2
+
+
 def crashed(reason, sign="progress:dead-node"):
     return {"anomalies": [sign], "failures": [Identity(sign, crash=reason)]}
 
