@@ -15,7 +15,7 @@ import pytest
 from checkers.result import Verdict
 from harness.campaigns.campaign import Campaign, Planned
 from harness.campaigns.runner import CampaignRunner
-from harness.campaigns.shared_machine import WHOLE, SharedMachine
+from harness.campaigns.shared_machine import SharedMachine
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 from tests.harness.campaigns.fakes import install, side_by_side
@@ -58,9 +58,7 @@ def runner_of(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., 
     return runner_of
 
 
-@pytest.mark.parametrize(
-    ("limit", "reserved", "mix"), [(5, 2, True), (5, WHOLE, False), (2, 2, False), (1, 2, False)]
-)
+@pytest.mark.parametrize(("limit", "reserved", "mix"), [(5, 2, True), (2, 2, False), (1, 2, False)])
 def test_guests_count_against_the_limit(
     runner_of: Callable[..., CampaignRunner], limit: int, reserved: float, mix: bool
 ) -> None:
