@@ -78,6 +78,9 @@ class Facts(msgspec.Struct, frozen=True):
     exception: str = ""
     exit: str = ""  # why a process ended
 
+    # Rules that apply during a fault
+    fault: int | None = None  # its number
+
 
 def facts_in(data: Mapping[str, Any]) -> Facts:
     """Convert an anomaly's ``data``. A field of another name or type is the checker's own, and is left out."""

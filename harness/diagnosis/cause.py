@@ -117,7 +117,8 @@ def _absence(experiments: Experiments, tested: Sequence[str]) -> str:
     counted = prose.count(len(replays), "replay")
     if len(tested) > 1:
         return f"with each type removed in turn, this anomaly did not recur in at least {counted} each"
-    outcome = f"without them, this anomaly did not recur in {counted}"
+    lacked = "any fault" if len(experiments.types) > 1 and not any(one.kept for one in replays) else "them"
+    outcome = f"without {lacked}, this anomaly did not recur in {counted}"
     others = [replay.other.rpartition(":")[2] for replay in replays if replay.outcome == "other failure"]
     if not others:
         return outcome

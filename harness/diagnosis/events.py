@@ -14,8 +14,9 @@ from checkers.record import TraceEvent
 from harness.diagnosis import prose, references
 from harness.diagnosis.damage import READS, is_ok
 from harness.diagnosis.event_descriptions import trace_words
-from harness.diagnosis.faults import STEPPED, Fault
+from harness.diagnosis.faults import STEPPED, Fault, disturbances
 from harness.diagnosis.findings import Findings
+from harness.diagnosis.nearby_faults import FOREVER
 from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
 from harness.diagnosis.references import References
 from harness.diagnosis.roles import Roles
@@ -170,9 +171,17 @@ def of_fault(fault: Fault, found: Findings) -> Event:
         parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
     if fault.lost_writes:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced writes")
-    elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:
-        parts.append(f"{prose.listing(fault.crashed)} went down during this fault")
+    elif (down := _went_down(fault, found)) and not fault.struck and "restarted" not in clause:
+        parts.append(f"{prose.listing(down)} went down during this fault")
     return at_moment(start, "; ".join(parts), _of_fault(fault, found, leader), fault=fault.number)
+
+
+def _went_down(fault: Fault, found: Findings) -> list[str]:
+    """Return the targets that went down during a fault, except those that this or another fault took down."""
+    start, stop = fault.start or 0, FOREVER if fault.stop is None else fault.stop
+    crashes = [one for one in disturbances(found.faults) if LIFE in one.takes and one.active(start, stop)]
+    taken_down = {node for one in crashes for node in one.targets}
+    return [] if LIFE in fault.takes else [node for node in fault.crashed if node not in taken_down]
 
 
 def _of_fault(fault: Fault, found: Findings, leader: str | None) -> References:

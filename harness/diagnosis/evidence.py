@@ -170,6 +170,8 @@ def _of_loss(worst: Incident, loss: Loss) -> Proof:
     if any(damage.having):
         held = "all of them" if is_one_of_many else element
         details.append(f"The last reads on {prose.listing(damage.having)} have {held}.")
+    elif any(worst.facts.had) and worst.facts.element == write.invoke.value:
+        details.append(f"The last reads on {prose.listing(worst.facts.had)} have {element}.")
     return Proof(essential, further, " ".join(details))
 
 

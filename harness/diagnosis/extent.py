@@ -55,6 +55,8 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
     lead = incident.meaning or prose.quote(incident.anomaly) or incident.type
     if is_assertion(incident.anomaly):
         return lead
+    if incident.is_exception and len(crashed := _crashed_nodes(incident)) > 1:
+        return f"{prose.listing(crashed)} crashed with exceptions in their protocol code"
     count = count_of_type(incident.result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if count > 1:
@@ -63,6 +65,12 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
         gloss = incident.title.partition(" (")[0]  # "write skew (G2-item)" makes "(write skew)" redundant
         lead = lead.removesuffix(f" ({gloss})")
     return _with_count(incident, lead, count) if count > 1 else _with_key(incident, lead)
+
+
+def _crashed_nodes(incident: Incident) -> list[str]:
+    """Return the nodes that raised this exception, which is one anomaly, and the first to raise each other one."""
+    others = {a.facts.node for a in incident.result.anomalies if a.type == incident.type}
+    return sorted({event.node for event in incident.events} | (others - {""}))
 
 
 def _with_key(incident: Incident, lead: str) -> str:

@@ -15,7 +15,7 @@ from harness.diagnosis import nearby_faults
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
-from harness.diagnosis.exits import Exit, exit_behind
+from harness.diagnosis.exits import FAULTS_MAX, Exit, exit_behind
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, locate, witnesses
 from harness.diagnosis.outages import silence, unrecovered
@@ -105,7 +105,8 @@ def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) ->
         reads = [read for one in alike for read in missing_reads(one.facts, one.operations)]
         worst.damage = of_final_reads(reads, case.operations, worst.damage) or worst.damage
     if evidence in (*FINAL, *LOSSES) and (writes := cited or worst.damage.writes):
-        is_local = bool(worst.damage.having) or evidence not in (Evidence.MISSED_WRITE, Evidence.LOST_WRITE)
+        is_held = bool(worst.damage.having or worst.facts.had)
+        is_local = is_held or evidence not in (Evidence.MISSED_WRITE, Evidence.LOST_WRITE)
         worst.damage.loss = loss_of(writes[0], worst.operations, case.operations, is_local=is_local)
 
 
@@ -114,6 +115,16 @@ def _implicated(case: Case, faults: Sequence[Fault]) -> list[str] | None:
     if case.experiments is not None:
         return case.experiments.remaining
     return [fault.type for fault in faults] if case.is_shrunk else None
+
+
+def named_faults(found: Findings) -> list[Fault]:
+    """Return the nearest listed fault of each type that began before the anomaly showed, for a headline."""
+    until = nearby_faults.period(found.incidents[0])[1]
+    nearest: dict[str, Fault] = {}
+    for fault in found.blamed:
+        if fault.active(0, until) and not fault.is_idle:
+            nearest.setdefault(fault.type, fault)
+    return list(nearest.values())[:FAULTS_MAX]
 
 
 def of_smallest(case: Case) -> tuple[Case, Findings] | None:

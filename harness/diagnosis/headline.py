@@ -18,10 +18,9 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.cause import byzantine, cause, flood, support_of_cause, unlisted_faults
 from harness.diagnosis.event_descriptions import with_plain_ids, with_plain_timestamps
 from harness.diagnosis.events import Event
-from harness.diagnosis.exits import FAULTS_MAX, circumstances, quoted
+from harness.diagnosis.exits import circumstances, quoted
 from harness.diagnosis.extent import describe_anomalies
-from harness.diagnosis.faults import Fault
-from harness.diagnosis.findings import Findings, findings
+from harness.diagnosis.findings import Findings, findings, named_faults
 from harness.diagnosis.first_violation import first_violation, violation_event
 from harness.diagnosis.incidents import Incident, blamed
 from harness.diagnosis.nearby_faults import period
@@ -244,7 +243,7 @@ def _open_with_node(summary: Headline, case: Case, found: Findings) -> None:
             summary.effect = "" if is_the_exit else prose.sentence(summary.broken[0], case.nodes)
             return
         summary.broken.insert(1, clause)
-    when = circumstances(_named_faults(found), period(worst)[1])
+    when = circumstances(named_faults(found), period(worst)[1])
     error = quoted(worst.facts.error.partition(STATEMENT)[0], case) if worst.is_outage else ""
     said = f" The last error was \u201c{error}\u201d." if error and not is_timeout(error) else ""
     if summary.name:
@@ -254,16 +253,6 @@ def _open_with_node(summary: Headline, case: Case, found: Findings) -> None:
     summary.opening = prose.sentence(clause, case.nodes) + said if when or said else ""
 
 
-def _named_faults(found: Findings) -> list[Fault]:
-    """Return the nearest listed fault of each type that began before the anomaly showed."""
-    until = period(found.incidents[0])[1]
-    nearest: dict[str, Fault] = {}
-    for fault in found.blamed:
-        if fault.active(0, until) and not fault.is_idle:
-            nearest.setdefault(fault.type, fault)
-    return list(nearest.values())[:FAULTS_MAX]
-
-
 def _references(case: Case, found: Findings, told: Story) -> dict[str, References]:
     worst, *others = found.incidents
     anomaly = references.to_anomaly(case, worst)
@@ -271,7 +260,7 @@ def _references(case: Case, found: Findings, told: Story) -> dict[str, Reference
     if found.exit is not None:
         events = references.to_events(filter(None, (found.exit.event, found.exit.ended)))
         exited = references.joined(events, references.to_faults(found.exit.faults))
-    named = references.to_faults(_named_faults(found) if case.is_real else ())
+    named = references.to_faults(named_faults(found) if case.is_real else ())
     byzantine_faults = references.to_faults(one for one in found.faults if HONESTY in one.takes)
     firsts = {one.identity: one for one in reversed(others)}.values()
     logged = told.logged or told.error

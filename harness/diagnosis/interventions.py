@@ -20,6 +20,7 @@ def interventions(case: Case, found: Findings) -> list[Event]:
     worst = found.incidents[0]
     since, until = period(worst)
     told = {event.index for event in (*worst.events, *([found.exit.event] if found.exit else ()))}
+    told |= _repeated_failed_starts(case, found, since)
     chosen: list[Event] = []
     for event in reversed(found.events):
         is_repair = event.kind == "killed" and event.data.get("repair") in REASONS
@@ -32,6 +33,14 @@ def interventions(case: Case, found: Findings) -> list[Event]:
             text = f"{what}; it ran again from {prose.seconds(start.time)} s"
             chosen.append(at_event(event, text, start))
     return chosen
+
+
+def _repeated_failed_starts(case: Case, found: Findings, since: int) -> set[int]:
+    """Return the trace indexes of the failed starts from ``since`` on that only repeat an earlier one's error."""
+    exits = (exit_at(case, e, found.events) for e in found.events if e.kind == "panic" and e.time >= since)
+    failed = [one for one in exits if one.ended is not None]
+    firsts = {one.clause: one for one in reversed(failed)}
+    return {one.event.index for one in failed if one is not firsts[one.clause]}
 
 
 def _kill(event: TraceEvent) -> str:

@@ -65,6 +65,7 @@ def listed(
     and no other type is. It is None if there were no experiments. In a minimized run, every fault is listed.
     """
     before = [one for one in preceding(faults, worst) if implicated is None or one.type in implicated]
+    before = before if is_minimized else _without_superseded(before, worst)
     since, until = period(worst)
     near = [fault for fault in before if fault.bears_on(since - NEAR_NS, until)] or before[:1]
     firsts: dict[str, Fault] = {}
@@ -77,6 +78,14 @@ def listed(
     others.sort(key=lambda fault: fault.family == "request")  # a second retry says less than a crash does
     chosen = [*firsts.values(), *(fault for fault in others if is_minimized or fault.bears_on(since, until))]
     return [*chosen, *(one for one in strikes(faults) if one not in chosen)] if is_minimized else chosen
+
+
+def _without_superseded(faults: list[Fault], worst: Incident) -> list[Fault]:
+    """If the checker names the fault under which a rule was broken, drop the earlier, healed ones of its type."""
+    named = next((fault for fault in faults if fault.number == worst.facts.fault), None)
+    if named is None or worst.is_outage:  # an outage may date from any earlier fault
+        return faults
+    return [fault for fault in faults if fault.type != named.type or fault.active(named.start or 0, FOREVER)]
 
 
 def strikes(faults: Sequence[Fault]) -> list[Fault]:

@@ -28,7 +28,7 @@ from harness.diagnosis.events import (
 )
 from harness.diagnosis.evidence import evidence, of_exit
 from harness.diagnosis.exits import quoted
-from harness.diagnosis.findings import Findings
+from harness.diagnosis.findings import Findings, named_faults
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.interventions import interventions
 from harness.diagnosis.nearby_faults import NEAR_NS
@@ -88,7 +88,8 @@ def story(case: Case, found: Findings) -> Story:
     ranked = [*needed, *logged, *faults[:leading], *elections, *further, *faults[leading:]]
     chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[: max(EVENTS_MAX, len(needed))], found)
     # After an altered message, any message that a node received would be mistaken for that one.
-    if worst.events and len(chosen) < EVENTS_MAX and not altered:
+    # The events have no other evidence for a protocol's own invariant than its step, so that step's input has room.
+    if worst.events and (len(chosen) < EVENTS_MAX or worst.facts.invariant) and not altered:
         chosen += input_of_step(case, worst.events[0 if worst.is_exception else -1])
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
     chosen = [*reversed(context), *chosen]
@@ -117,6 +118,8 @@ def _circumstances(
     if found.exit is not None:
         yield of_exit(found.exit)
         yield from (of_fault(fault, found) for fault in found.exit.faults)
+    if case.is_real and not (found.exit and found.incidents[0].is_of_service):
+        yield from (of_fault(fault, found) for fault in named_faults(found))
     yield from altered
     yield from interventions(case, found)
 

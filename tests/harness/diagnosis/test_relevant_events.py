@@ -1,0 +1,117 @@
+"""A summary shows the events that surround the harm, and says no more and no less than the records do."""
+
+from __future__ import annotations
+
+import pytest
+
+from checkers.result import Anomaly
+from harness.storage.experiments import Experiments, Replay, write_experiments
+from harness.storage.messages_file import Activity, write_messages
+from tests.harness.diagnosis.real_runs import power_loss, write_real
+from tests.harness.diagnosis.runs import (
+    MS,
+    Run,
+    S,
+    assert_supported,
+    fault_times,
+    invalid,
+    kill,
+    odd,
+    story,
+    summary,
+)
+from tests.text import mentions
+
+
+def test_a_write_that_other_nodes_have_is_dated_by_the_node_that_lacks_it(tmp_path):
+    run = Run()
+    first = run.does(MS, 2 * MS, "n0", "add", 7)
+    kill(run, 0, S)
+    second = run.does(2 * S, 2 * S + MS, "n0", "add", 8)
+    run.does(3 * S, 3 * S + MS, "n0", "read", None, [8])
+    kill(run, 1, 7 * S)
+    without_second = run.does(8 * S, 8 * S + MS, "n1", "read", None, [7])
+    without_first = run.does(9 * S, 9 * S + MS, "n0", "read", None, [8])
+    lost = [
+        Anomaly("lost", [*first, *without_first], data={"element": 7, "had": ["n1"]}),
+        Anomaly("lost", [*second, *without_second], data={"element": 8, "had": ["n0"]}),
+    ]
+    run.write(tmp_path, invalid("set-full", *lost))
+    told = assert_supported(tmp_path)
+    assert fault_times(told) == [1]
+    assert mentions(told.details, "n1 have 7")
+
+
+def loss_during_a_disk_fault(directory):
+    """Summarize a run in which n0 loses power while its disk fails, and then fails to start three times."""
+    run = Run()
+    run.fault(1, 500 * MS, "start", "disk", targets=["n0"], detail={"shape": "failed-sync"})
+    write = run.does(600 * MS, 601 * MS, "n0", "add", 7)
+    power_loss(run)
+    for second in (2, 3, 4):
+        run.event(second * S + MS, "n0", "panic", why="exited with status 1: cannot open the journal")
+    effect = {"was_up": True, "incarnation_before": 1, "incarnation_after": 2, "exit_status": 1, "up": False}
+    run.fault(1, 5 * S, "stop", "disk", targets=["n0"], evidence={"bit": True, "nodes": {"n0": effect}})
+    run.event(5 * S, "n0", "started")
+    read = run.does(6 * S, 6 * S + MS, "n0", "read", None, [])
+    lost = Anomaly("lost", [*write, *read], data={"element": 7})
+    return summary(write_real(run, directory, invalid("set-full", lost)))
+
+
+def test_a_crash_is_not_attributed_to_the_fault_during_which_another_caused_it(tmp_path):
+    assert not mentions(story(loss_during_a_disk_fault(tmp_path)), "went down")
+
+
+def test_the_events_show_the_faults_of_the_headline_and_a_failed_start_once(tmp_path):
+    told = loss_during_a_disk_fault(tmp_path)
+    assert mentions(told.title, "disk", "power loss")
+    assert fault_times(told) == [0.5, 1]
+    assert [one.time for one in told.events if mentions(one.text, "could not start")] == [2 * S + MS]
+
+
+@pytest.mark.parametrize("groups", [[["n0", "n2"]], [["n0"], ["n2"]]], ids=["one exception", "two"])
+def test_all_nodes_that_crashed_are_named(tmp_path, groups):
+    run = Run()
+    raised = []
+    for nodes in groups:
+        events = [run.event(S, node, "panic", why="KeyError: x", cause="exception") for node in nodes]
+        raised.append(Anomaly("exception", [], events, data={"node": nodes[0]}))
+    run.write(tmp_path, invalid("startup", *raised))
+    assert mentions(assert_supported(tmp_path).title, "n0", "n2", "crashed")
+
+
+@pytest.mark.parametrize(("data", "times"), [({"fault": 1}, [2]), ({}, [1, 2])])
+def test_a_fault_that_healed_before_the_one_that_the_checker_names_is_left_out(tmp_path, data, times):
+    run = Run()
+    elected = run.event(100 * MS, "n0", "role", role="leader", term=1)
+    run.fault(0, S, "start")
+    run.fault(0, 1500 * MS, "stop")
+    run.fault(1, 2 * S, "start")
+    read = run.does(3 * S, 3 * S + MS, "n0", "read", None, 1)
+    run.write(tmp_path, invalid("leadership", Anomaly("isolated-leader", read, [elected], data=data)))
+    assert fault_times(summary(tmp_path)) == times
+
+
+def test_the_input_that_broke_an_invariant_is_shown_beside_many_faults(tmp_path):
+    run = Run()
+    requests = [index for _ in range(2) for index in run.does(MS, 2 * MS, "n0", "read", None, 1)]
+    for number in range(3):
+        kill(run, number, S + number * 200 * MS)
+    broken = run.event(3 * S, "n0", "invariant", name="once", why="a change was executed again")
+    request = Activity(time_ns=3 * S, kind="request", src="c1", dst="n0", type="add_member", fate="delivered")
+    write_messages(tmp_path, [request])
+    anomaly = Anomaly("invariant-violated", requests, [broken], data={"invariant": "once"})
+    run.write(tmp_path, invalid("invariants", anomaly))
+    told = summary(tmp_path)
+    assert len(told.events) > 5
+    assert mentions(story(told), "n0 received", "add_member")
+
+
+@pytest.mark.parametrize(("kept", "is_faultless"), [([], True), (["kill"], False)])
+def test_the_cause_says_if_its_replays_lacked_the_other_faults_too(tmp_path, kept, is_faultless):
+    replays = [Replay(["partition"], 0, "same failure"), Replay(kept, 0, "no failure")]
+    write_experiments(tmp_path, Experiments(sign="mine:odd", types=["kill", "partition"], replays=replays))
+    run = Run()
+    run.fault(0, S, "start")
+    kill(run, 1, 2 * S)
+    assert mentions(odd(run, tmp_path).cause, "without any fault") is is_faultless
