@@ -75,10 +75,12 @@ class _Life:
         self._counts = counts
         self._files: dict[str, _File] = {}
         self._recent: defaultdict[int, deque[Step]] = defaultdict(lambda: deque(maxlen=FOLLOWERS))
+        self._has_synced_all = False
 
     def apply(self, operation: Operation) -> None:
         verb = operation.verb
         if verb == SYNC_ALL:
+            self._has_synced_all = True
             for file in self._files.values():
                 self._sync(file)
             return
@@ -121,6 +123,8 @@ class _Life:
             start = Step(START, _pattern(path))
             self._files[path] = _File(start.target, start, was_synced=True)
             self._counts.reached[start] += 1
+            if self._has_synced_all:
+                self._sync(self._files[path])
         return self._files[path]
 
     def _parent(self, path: str) -> _File:

@@ -23,7 +23,7 @@ from harness.planning.run_options import TRACE_WRITES
 from harness.planning.spec import RunSpec
 from nemeses.crash_points import CRASH_AT, HOLDS_MS, POWER_LOSS, RECOVERY, SERVICE
 from nemeses.fault import Fault
-from nemeses.phrases import count
+from nemeses.phrases import count, listing
 from nemeses.types import maintenance
 
 PAIRS, PAIRS_MAX = 5, 7
@@ -34,6 +34,7 @@ MAINTENANCE: dict[str, int | str] = {"pause_ms": 300, "workers": 1, "operation":
 RESTARTS = ("restart", "kill")
 AIMS = 4
 """the power losses in one run"""
+NAMES_MAX = 3
 
 
 @dataclass
@@ -75,7 +76,10 @@ class SyncComparison:
         return [base, change]
 
     def _warning(self, step: Step, pairs: Sequence[Pair]) -> Finding:
-        losses = self._cut_power(_aims(step, pairs))
+        runs = self._cut_power(_aims(step, pairs))
+        losses = sum(
+            run.entry.bite["step"].effective for run in runs if run.entry and "step" in run.entry.bite
+        )
         is_directory = any(step.target in base.directories for base, _ in pairs)
         when = "a start" if step.point == START else f"the step `{step.point}`"
         what = f"the {'directory' if is_directory else 'file'} `{step.target}`"
@@ -86,8 +90,10 @@ class SyncComparison:
             )
         elif not losses:
             sentences.append("No power loss was injected at that step.")
-        elif not self.bench.has_failed:
-            sentences.append("Power losses just after that step showed no new failure.")
+        elif all(run.is_valid for run in runs):
+            sentences.append("Power losses just after that step showed no failure.")
+        else:
+            sentences.append("A run with power losses just after that step did not pass.")
         return Finding(
             text=" ".join(sentences),
             level="warning",
@@ -95,11 +101,11 @@ class SyncComparison:
             details=[*_figures(step, pairs), f"Power was cut just after it {count(losses, 'time')}."],
         )
 
-    def _cut_power(self, aims: Sequence[str]) -> int:
-        """Cut the power at these points, in service and in recovery, and return how often that happened."""
+    def _cut_power(self, aims: Sequence[str]) -> list[Run]:
+        """Cut the power at these points, in service and in recovery, and return the runs."""
         bench, space = self.bench, self.bench.prepared.space
         if POWER_LOSS not in space.faults or bench.has_failed:
-            return 0
+            return []
         specs = {
             f"syncs-{during}": bench.subject.on_change(aimed_run(space, self.seed, aims, during))
             for during in (SERVICE, RECOVERY)
@@ -108,7 +114,7 @@ class SyncComparison:
         for run in runs:
             if run.entry:
                 bench.examine(run)
-        return sum(run.entry.bite["step"].effective for run in runs if run.entry and "step" in run.entry.bite)
+        return runs
 
 
 def compared_run(space: SearchSpace, seed: int) -> RunSpec:
@@ -212,8 +218,14 @@ def _figures(step: Step, pairs: Sequence[Pair]) -> Iterator[str]:
 def _compared(pairs: Sequence[Pair]) -> Finding:
     steps = {step for base, _ in pairs for step in base.synced}
     reached = {step for step in steps if any(change.reached[step] for _, change in pairs)}
+    outcome = f"No sync has vanished in {count(len(pairs), 'pair')} of runs."
+    if targets := sorted({f"`{step.target}`" for step in missing_syncs(pairs)}):
+        outcome = (
+            f"The change seemed to omit a sync of {listing(targets, NAMES_MAX)}, "
+            f"but too few of {count(len(pairs), 'pair')} of runs reached that step to tell."
+        )
     text = (
-        f"No sync has vanished in {count(len(pairs), 'pair')} of runs. "
+        f"{outcome} "
         f"The base synced after {count(len(steps), 'step')}, and the change reached {len(reached)} of them."
     )
     return Finding(text=text, level="note")

@@ -77,6 +77,7 @@ def test_a_removed_sync_is_found(base, change, step):
         (REPLACE + "delete old", WITHOUT_DIRECTORY + "delete old; sync ."),
         (WITHOUT_DIRECTORY + "delete old; sync .", REPLACE + "delete old"),
         (REPLACE, "create a.new; write a.new; rename a.new a; sync-all"),
+        ("sync log; write log; sync log", "sync-all; write log; sync log"),  # data
         (
             "create d; create d/a; write d/a; sync d/a",
             "create d; create d/a; write d/a; rename d e; sync e/a",  # data
@@ -98,6 +99,7 @@ def test_a_removed_sync_is_found(base, change, step):
         "moved-later",
         "moved-earlier",
         "syncfs",
+        "syncfs-at-start",
         "renamed-directory",
         "hard-link",
         "smaller-writes",
@@ -139,7 +141,7 @@ def compare(tmp_path, monkeypatch):
     spec = RunSpec(bin="/bin/true", env="process")
     space = SearchSpace(spec, ["g-set"], {"kill": ["kill:all"], "power-loss": ["power-loss:all"]})
 
-    def compared(base, change):
+    def compared(base, change, **aimed):
         scripts, ended = {"syncs-base": base, "syncs-change": change}, []
 
         def run(name, spec):
@@ -147,7 +149,8 @@ def compare(tmp_path, monkeypatch):
             (node := tmp_path / str(number) / name / "nodes/n0").mkdir(parents=True)
             script = scripts.get(name, [""])[: number + 1][-1]
             (node / FILE).write_text("".join(json.dumps(line) + "\n" for line in lines(script)) + '{"ve')
-            ended.append(Run(spec, node.parents[1], entry=SimpleNamespace(bite={"step": Bite(effective=1)})))
+            entry = SimpleNamespace(bite={"step": Bite(effective=1)})
+            ended.append(Run(spec, node.parents[1], entry=entry, **({} if name in scripts else aimed)))
             return ended[-1]
 
         bench = Mock(subject=Subject(spec, "/"), prepared=SimpleNamespace(space=space), has_failed=False)
@@ -175,6 +178,23 @@ def test_the_same_syncs_take_one_pair_of_runs(compare):
 def test_a_difference_that_does_not_recur_is_no_warning(compare, base, change):
     finding, _, aimed = compare(base, change)
     assert (finding.level, aimed) == ("note", [])
+
+
+def test_a_step_that_too_few_runs_reach_is_named_and_not_cleared(compare):
+    finding, _, _ = compare([REPLACE], [*4 * [WITHOUT_FILE], ""])
+    assert finding.level == "note"
+    assert mentions(finding.text, "`a.new`", "too few")
+    assert "No sync" not in finding.text
+
+
+@pytest.mark.parametrize(
+    ("outcome", "is_harmless"),
+    [({}, True), ({"anomalies": ["set:lost"]}, False), ({"unknown": "why"}, False)],
+)
+def test_power_losses_are_called_harmless_only_if_their_runs_passed(compare, outcome, is_harmless):
+    finding, _, _ = compare([REPLACE], [WITHOUT_FILE], **outcome)
+    assert finding.warns
+    assert ("showed no" in finding.text) == is_harmless
 
 
 def test_a_run_that_misses_the_step_does_not_clear_it(compare):
