@@ -82,7 +82,7 @@ class TwoVersions:
             marks,
             marked.version if marked else None,
             unmeasured=[name for name in code if self._edits(name) is None and name not in compiled],
-            watch=Watch(compiled, new),
+            watch=Watch(compiled, marked or new),
             evidence=Evidence(
                 self._change.root,
                 self._files,

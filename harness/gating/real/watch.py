@@ -73,6 +73,8 @@ class Watch:
         if spec.env != "process" or platform.machine() != "x86_64":
             self.give_up("compiled code is observed only in local processes on x86-64")
             return
+        if spec.version:  # the observed runs may have another copy of it, with marks in its Python files
+            used = {_in_copy(path, Path(spec.version), self._build.directory) for path in used}
         tables = list(self._tables(self._build, used))
         if not (tables or self._obstacles):
             self.give_up("--build made no compiled program or library")
@@ -173,6 +175,12 @@ class Watch:
                 if program in used:
                     why = "take too long to read" if isinstance(e, TimeoutError) else "cannot be read"
                     self.give_up(f"the line tables of {program.name} {why}")
+
+
+def _in_copy(path: Path, tree: Path, copy: Path) -> Path:
+    """Return the real path that a file of ``tree`` has in its ``copy``. Other files keep their paths."""
+    real = tree.resolve()
+    return copy.resolve() / path.relative_to(real) if path.is_relative_to(real) else path
 
 
 def _content(file: Path) -> bytes:

@@ -9,6 +9,7 @@ import pytest
 from harness.gating import reports
 from harness.gating.decision import TESTED, Decision, Section
 from harness.gating.real import tested
+from harness.gating.real.runs import Run
 from harness.gating.real.subject import Choices
 from harness.gating.scope import scope_of
 from harness.limitations import Kind, Limitation
@@ -37,7 +38,7 @@ int main(int count, char **words) {
 def gated(project, tmp_path_factory):
     """Return a function that changes these words, runs the program as the hunt would, and returns the decision."""
 
-    def decide(*words, flags="-g", required=False, limitations=()):
+    def decide(*words, flags="-g", required=False, limitations=(), script=""):
         Path("kv.c").write_text(SOURCE)
         git(project.root, "add", "kv.c")
         git(project.root, "commit", "-m", "program")
@@ -45,6 +46,8 @@ def gated(project, tmp_path_factory):
         for word in words:
             changed = changed.replace(word, word.upper())
         Path("kv.c").write_text(changed)
+        if script:
+            Path("tool.py").write_text(script)
         spec, runs = RunSpec(bin="./kv", env="process"), tmp_path_factory.mktemp("runs")
         [subject] = scope_of("HEAD", [spec], f"cc -O2 {flags} -o kv kv.c", Choices(), [], str).subjects
         program = Path(subject.spec.version, "kv")
@@ -54,9 +57,10 @@ def gated(project, tmp_path_factory):
         assert subject.on_change(marked) == subject.spec
         assert BREAKPOINTS.of(subject.on_base(marked)) is None
         with tracing(BREAKPOINTS.of(marked)) as trace:
-            subprocess.run([program], preexec_fn=trace, check=True)
+            subprocess.run([Path(marked.version, "kv")], preexec_fn=trace, check=True)
+        ended = [Run(marked, runs)]
         tried = Mock(workloads={}, shapes={}, limitations=list(limitations))
-        sections = [Section("kv", TESTED, tested.answer(subject, tried, [], runs, required=required))]
+        sections = [Section("kv", TESTED, tested.answer(subject, tried, ended, runs, required=required))]
         return Decision(ref="main", base="a", head="b", is_dirty=True, command="gate", sections=sections)
 
     return decide
@@ -73,6 +77,11 @@ def test_a_line_that_never_ran_is_marked_and_the_pass_is_weak_if_none_ran(gated,
     decision = gated(*words)
     assert (decision.word, bool(decision.weaknesses)) == ("warning", is_weak)
     assert [one for one in reports.github_annotations(decision) if "kv.c,line=5,endLine=5" in one]
+
+
+def test_compiled_lines_are_observed_in_the_build_with_marked_python(gated):
+    decision = gated("rare", "usual", script="def main():\n    print(1)\n")
+    assert mentions(decision.sections[0].answer.brief, "1 of 2", "compiled")
 
 
 def test_a_required_line_that_never_ran_fails_the_change(gated):
