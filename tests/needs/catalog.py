@@ -127,6 +127,7 @@ NEEDS = {
         ("chromium|chromium-browser|google-chrome|google-chrome-stable|chrome",), ("chromium",), own_path=True
     ),
     "git": Need(("git",), ("git",)),
+    "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -19,6 +20,8 @@ MAGIC = b"\x7fELF"
 LOADER, LOADER_HOOK = "/lib64/ld-linux-x86-64.so.2", "_dl_debug_state"
 FIRST_WITH_ENTRY_ZERO = 5
 """the version of DWARF from which files and directories count from 0"""
+LOCAL_GO_MODULE = re.compile(r"^dep\t(\S+)\t(\S+).*\n=>\t[./]", re.MULTILINE)
+"""in a program's build information, a module and its version, which a directory has replaced"""
 
 
 @dataclass
@@ -61,7 +64,7 @@ def read(program: Path, names: Mapping[str, str], numbers: Mapping[Statement, in
         table.is_library = elf["e_type"] == "ET_DYN" and not table.loader
         offsets: dict[int, set[int]] = {}
         beginnings: dict[int, set[int]] = {}
-        for line_program, sources in _line_programs(elf, names, until):
+        for line_program, sources in _line_programs(elf, _with_go_versions(elf, names), until):
             table.sources.update(sources.values())
             for offset, row in _rows(line_program, code):
                 if row.file in sources:
@@ -73,6 +76,17 @@ def read(program: Path, names: Mapping[str, str], numbers: Mapping[Statement, in
             if (original := os.pread(file.fileno(), 1, offset)) != TRAP:
                 table.breakpoints.append(Breakpoint(str(program), offset, original, frozenset(found)))
     return table
+
+
+def _with_go_versions(elf: ELFFile, names: Mapping[str, str]) -> dict[str, str]:
+    """Add the paths that ``-trimpath`` gives to the repository's other modules: ``MODULE@VERSION/FILE``."""
+    section = elf.get_section_by_name(".go.buildinfo")
+    modules = LOCAL_GO_MODULE.findall(os.fsdecode(section.data())) if section else []
+    found = dict(names)
+    for module, version in modules:
+        inside = (path for path in names if path.startswith(f"{module}/"))
+        found |= {f"{module}@{version}{path.removeprefix(module)}": names[path] for path in inside}
+    return found
 
 
 def _by_offset(offsets: Mapping[int, set[int]]) -> dict[int, set[int]]:

@@ -105,8 +105,9 @@ class Memory:
 
     def scan(self, thread: int, plan: dict[str, list[Breakpoint]]) -> None:
         """Find the breakpoints in the files that are mapped now."""
+        mappings = _lines_of(f"/proc/{thread}/maps")  # if they are hidden, the known breakpoints must stay
         self.breakpoints = {}
-        for mapping in _lines_of(f"/proc/{thread}/maps"):
+        for mapping in mappings:
             span, mode, offset, *_, path = mapping.split(maxsplit=5)
             if "x" in mode and path in plan:
                 start, end = (int(address, 16) for address in span.split("-"))
@@ -173,6 +174,9 @@ class Tracer:
 
     def _resume(self, thread: int, number: int, event: int) -> None:
         if event == EVENT_STOP:  # a pause, its end, or the start of a thread
+            # A forked child has copies of its parent's breakpoints, and may soon hide its memory.
+            with suppress(OSError):
+                self._memory_of(thread)
             self._libc.ptrace(CONTINUE if number == signal.SIGTRAP else LISTEN, thread, None, None)
             return
         request, delivered = CONTINUE, 0 if event else number
@@ -180,8 +184,9 @@ class Tracer:
             if event == EVENT_EXEC:
                 self._forget(thread)
                 self._arm(self._memory_of(thread))
-            elif delivered == signal.SIGTRAP and self._is_at_breakpoint(thread):
-                delivered = 0
+            elif delivered == signal.SIGTRAP and (hit := self._undo_trap(thread)):
+                delivered = 0  # whatever fails from here on, the program must not get our signal
+                self._handle_hit(thread, hit)
             if not self._pending:
                 memory = self._memory_of(thread)
                 self._disarm_needless(memory, list(memory.armed))
@@ -193,27 +198,30 @@ class Tracer:
                 self._log(REFUSED, f"breakpoints: {e.strerror}")
         self._libc.ptrace(request, thread, None, delivered)
 
-    def _is_at_breakpoint(self, thread: int) -> bool:
-        """If a thread has hit a breakpoint, prepare it to go on as if there had been none."""
+    def _undo_trap(self, thread: int) -> int | None:
+        """If a thread has hit a breakpoint, prepare it to go on as if there had been none, and return the address."""
         registers = Registers()
         self._ptrace(GET_REGISTERS, thread, registers)
-        address = registers[INSTRUCTION] - len(TRAP)
+        address: int = registers[INSTRUCTION] - len(TRAP)
         memory = self._memory_of(thread)
-        hit = memory.breakpoints.get(address)
-        if hit is None:
-            return False
-        if hit.lines:
-            registers[INSTRUCTION] = address
-            self._ptrace(SET_REGISTERS, thread, registers)
-            self._note(hit.lines)
+        if address not in memory.breakpoints:
+            return None
+        if memory.breakpoints[address].lines:
             memory.disarm(address)
+            registers[INSTRUCTION] = address
         else:  # return from the loader's empty function, so that its breakpoint can stay
             registers[INSTRUCTION] = int.from_bytes(memory.read(registers[STACK], WORD_BYTES), "little")
             registers[STACK] += WORD_BYTES
-            self._ptrace(SET_REGISTERS, thread, registers)
+        self._ptrace(SET_REGISTERS, thread, registers)
+        return address
+
+    def _handle_hit(self, thread: int, address: int) -> None:
+        memory = self._memory_of(thread)
+        if lines := memory.breakpoints[address].lines:
+            self._note(lines)
+        else:
             memory.scan(thread, self._plan)
             self._arm(memory)
-        return True
 
     def _note(self, lines: frozenset[int]) -> None:
         """Log that these lines have run. A parent loses their breakpoints too, or each new child would hit them."""
@@ -240,7 +248,6 @@ class Tracer:
                     memory.disarm(address)
 
     def _memory_of(self, thread: int) -> Memory:
-        """A forked process has copies of its parent's breakpoints, which are looked for only when they matter."""
         pid = _process_of(thread)
         if pid not in self._memories:
             self._memories[pid] = Memory(thread)

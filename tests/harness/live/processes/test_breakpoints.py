@@ -1,10 +1,12 @@
 """Breakpoints on source lines: real programs under the tracer, without a cluster."""
 
+import ctypes
 import signal
 import subprocess
 import sys
 import time
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -24,6 +26,7 @@ PROGRAM = """\
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 static void *count(void *total) {
@@ -43,11 +46,12 @@ int main(void) {
     setbuf(stdout, NULL);
     for (int command, status; (command = getchar()) != EOF;) {
         if (command == 't') threads();
-        if (command == 'f' && !fork())
+        if (command == 'f' && !fork() && !prctl(PR_SET_DUMPABLE, 0))
             _exit(7); // child
         if (command == 'f') wait(&status), printf("%d\\n", WEXITSTATUS(status));
         if (command == 'l') printf("%d\\n", ((int (*)(void))dlsym(dlopen("./plugin.so", RTLD_NOW), "plugin"))());
         if (command == 's') signal(SIGTRAP, trapped), raise(SIGTRAP);
+        if (command == 'h') prctl(PR_SET_DUMPABLE, 0);
         if (command == 'a')
             abort(); // abort
     }
@@ -175,6 +179,41 @@ def test_where_ptrace_is_refused_the_program_runs_and_nothing_is_measured(build,
     assert subprocess.check_output([sys.executable, "-c", script], cwd=build.directory) == b"8000\n"
     assert observer.labels("unmeasured") == set(LINES)
     assert ["ptrace" in one.reason for one in observer.watch.observed().obstacles] == [True]
+
+
+def test_a_program_that_hides_its_memory_survives_its_breakpoints(build, tmp_path):
+    observer = Observer(build, tmp_path)
+    script = (
+        "import subprocess\n"
+        "from harness.live.processes.breakpoints import tracing\n"
+        f"with tracing({observer.option!r}) as trace:\n"
+        "    subprocess.run('./main', input=b'fhlt', preexec_fn=trace, check=True)\n"
+    )
+    set_securebits, no_root = 28, 1  # root's capabilities would reveal the memory
+    drop = partial(ctypes.CDLL(None).prctl, set_securebits, no_root, 0, 0, 0)
+    replies = subprocess.check_output([sys.executable, "-c", script], cwd=build.directory, preexec_fn=drop)
+    assert replies == b"7\n42\n8000\n"
+    assert (observer.labels("ran"), observer.labels("never_ran")) == ({"child", "threads"}, set())
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("go")
+def test_a_go_module_that_a_directory_replaces_is_found_in_trimmed_paths(tmp_path):
+    files = {
+        "go.mod": "module example.com/kv\nrequire example.com/log v1.2.3\nreplace example.com/log => ./log\n",
+        "main.go": 'package main\nimport "example.com/log"\nfunc main() { log.Print(true) }\n',
+        "log/go.mod": "module example.com/log\n",
+        "log/log.go": "package log\n//go:noinline\nfunc Print(ok bool) {\nif !ok {\npanic(1)\n}\nprintln()\n}\n",
+    }
+    (tmp_path / "log").mkdir()
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    subprocess.run("GOPROXY=off go build -trimpath -o kv", shell=True, cwd=tmp_path, check=True)
+    watch = Watch({"log/log.go": [5, 7]}, Build(tmp_path, products=["kv"]))
+    watch.prepare(RunSpec(env="process"), [tmp_path / "kv"], tmp_path / "lines")
+    with tracing(watch.added_to(RunSpec()).options.get("breakpoints")) as trace:
+        subprocess.run([tmp_path / "kv"], preexec_fn=trace, check=True)
+    assert watch.observed() == ({("log/log.go", 7)}, {("log/log.go", 5)}, set(), [])
 
 
 @pytest.mark.parametrize("flags", ["-gdwarf-4 -gz", "-g -ffile-prefix-map=$PWD=.", "-g -flto"])
