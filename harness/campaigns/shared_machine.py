@@ -17,6 +17,7 @@ class SharedMachine:
 
     def __init__(self, limit: int = 1) -> None:
         self.limit = limit
+        self._highest = 0
         self.is_closed = False
         """whether no further run is of any use"""
         self.has_guests = False
@@ -33,6 +34,11 @@ class SharedMachine:
         self._of_campaign = 0
         self._is_taken = False
         """whether the campaign has, or waits to have, the machine for a single run"""
+
+    @property
+    def capacity(self) -> int:
+        """How many clusters guests may have. The limit falls after a campaign's heavy runs, which theirs are not."""
+        return max(self.limit, self._highest)
 
     def close(self) -> None:
         """End all waiting. The campaign stops its runs."""
@@ -83,7 +89,7 @@ class SharedMachine:
     def _fit(self, clusters: int) -> bool:
         if self._is_taken:
             return False
-        return self._of_campaign + self.guests + clusters <= max(self.limit, clusters)
+        return self._of_campaign + self.guests + clusters <= max(self.capacity, clusters)
 
     def vacancy(self) -> Future[None]:
         """Return a future that ends when guests next free a cluster."""
@@ -95,7 +101,7 @@ class SharedMachine:
     def admit(self, running: int, limit: int) -> bool:
         """Count one more cluster of the campaign if it fits beside those ``running``. Without any, wait for that."""
         with self._changed:
-            self.limit = limit
+            self.limit, self._highest = limit, max(limit, self._highest)
             self.count(running)
             if not (running or self._has_room()):
                 began = time.monotonic()

@@ -199,7 +199,7 @@ class Runs:
             return 1
         passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
         heaviest = replace(max(passed or uses, key=lambda use: use.load), idle=None)
-        most = min(CLUSTERS_MAX, self.pool.capacity(), self.machine.limit)
+        most = min(CLUSTERS_MAX, self.pool.capacity(), self.machine.capacity)
         clusters = SideBySide(None, heaviest, most, nodes=ended[0].spec.nodes).limit
         if not (passed or saturates(ended[0].spec)):
             clusters = max(clusters, min(most, 2 * PAIR))

@@ -116,3 +116,12 @@ def test_closing_the_machine_ends_the_campaign(runner_of: Callable[..., Campaign
     runner = runner_of(limit, 10, judge)
     runner.run(1)
     assert len(runner.state.runs) <= limit
+
+
+def test_guests_keep_the_clusters_that_the_campaign_has_once_had() -> None:
+    machine = SharedMachine()
+    for limit in (4, 2):
+        machine.admit(0, limit)
+    machine.count(0)
+    with machine.guest(2), machine.guest(2):
+        assert (machine.guests, machine.limit) == (4, 2)
