@@ -108,6 +108,14 @@ class Tally:
         """Return the chance that an arm which is as good as the base fails this much more often."""
         return fisher(self.failed[BASE], self.failed[arm], (self.rounds, self.rounds))
 
+    def lead(self, arm: str) -> float:
+        """Return in which share of the rounds an arm has failed more often than the base."""
+        return (self.failed[arm] - self.failed[BASE]) / max(1, self.rounds)
+
+    def may_lean(self, arm: str) -> bool:
+        """Return whether further rounds of this schedule may add to the evidence against an arm."""
+        return not self.rounds or (self.lead(arm) > 0 and not self.base_always_fails)
+
     @property
     def base_always_fails(self) -> bool:
         """Whether the base fails so often that the change cannot be much worse."""
@@ -164,9 +172,7 @@ class Case:
     @property
     def looks_new(self) -> bool:
         arm = self.arms[-1]
-        is_ahead = any(
-            2 * (tally.failed[arm] - tally.failed[BASE]) > tally.rounds for tally in self.schedules
-        )
+        is_ahead = any(tally.lead(arm) > 1 / 2 for tally in self.schedules)
         return is_ahead or self.is_more_frequent(arm, LEANING)
 
     @property
@@ -262,7 +268,7 @@ class Experiment(ABC):
     def _rounds_for(self, case: Case, schedule: Tally, *, is_main: bool) -> int:
         """Return how many rounds a schedule needs for one of its failures, given those that it has had."""
         limits, arm = self.limits, case.arms[-1]
-        if case.looks_new:
+        if case.looks_new and schedule.may_lean(arm):
             return limits.if_leaning
         is_of_base = bool(schedule.failed[BASE]) if self.is_suspect() else self.base_has(case.failure)
         if not is_main or schedule.base_always_fails or (is_of_base and case.total.base_always_fails):

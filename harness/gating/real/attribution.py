@@ -23,6 +23,7 @@ from harness.gating.attribution import (
     Origin,
     Outcome,
     Round,
+    Tally,
 )
 from harness.gating.failed_runs import SUBJECT, finding_of_run
 from harness.gating.real.changed_files import IGNORED_FILE
@@ -89,11 +90,11 @@ class Attribution(Experiment):
         The first comparison shows quickly whether the base has the failure at all. It cannot show a rise if both
         versions then always fail, and the second one can. Several threads may call this.
         """
-        urgency = partial(self._urgency, run, arms)
-        place = Place(run, urgency, pairs=self._runs.pairs_that_fit([run]))
+        urgency = partial(self._urgency, arms)
+        place = Place(run, arms[-1], urgency, pairs=self._runs.pairs_that_fit([run]))
         with self._queue.joined(place):
             self._queue.await_turn()
-            place.is_suspect = urgency() is not Urgency.OLD
+            place.is_suspect = urgency(place) is not Urgency.OLD
             frequent = self._made_frequent(run, arms)
             cases = super().examine(frequent, arms) if frequent else []
             is_repeated = frequent and (frequent.spec, frequent.anomalies) == (run.spec, run.anomalies)
@@ -118,8 +119,10 @@ class Attribution(Experiment):
         failures = [run.failure(sign) for sign in run.anomalies if sign not in run.side_effects]
         return [one.sign for one in failures if not (self.base_has(one) or one.name in self._accepted)]
 
-    def _urgency(self, run: Outcome, arms: Sequence[str]) -> Urgency:
-        if self._unknown_signs(run) or any(case.looks_new for case in self._cases_of(run, arms)):
+    def _urgency(self, arms: Sequence[str], place: Place) -> Urgency:
+        run = place.run
+        looks_new = any(case.looks_new for case in self._cases_of(run, arms))
+        if self._unknown_signs(run) or (looks_new and place.schedule.may_lean(place.arm)):
             return Urgency.UNDECIDED
         return Urgency.OLD if run.repeated_lines <= self._old_lines else Urgency.UNFAMILIAR
 
@@ -147,7 +150,7 @@ class Attribution(Experiment):
         # Many failures are old and certain to recur, which one run of the base shows.
         of_base = {BASE: self._in_arm(run.spec, BASE)} if unknown else {}
         while not search.is_over and time.monotonic() < until and self._await_turn():
-            if place.urgency() is Urgency.OLD:
+            if place.urgency(place) is Urgency.OLD:
                 break
             self._note(f"trying longer and repeated faults, to make {sign} frequent")
             proposed = enumerate(search.propose(PAIR * place.pairs - len(of_base)), 1)
@@ -158,7 +161,7 @@ class Attribution(Experiment):
             place.fruitless = 0 if any(map(shows, ended)) else place.fruitless + 1
             self._see_repetitions_on_base(ended[len(specs) :])
             of_base = {}
-        if search.best is None or (shown := search.best.shown) is None or place.urgency() is Urgency.OLD:
+        if search.best is None or (shown := search.best.shown) is None or place.urgency(place) is Urgency.OLD:
             return None
         only_this = replace(
             run, anomalies=[sign], side_effects=(), is_doubtful=run.is_doubtful and shown.is_doubtful
@@ -175,11 +178,13 @@ class Attribution(Experiment):
 
     def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute as many rounds at once as the machine has room for. An old failure leaves most to the hunt."""
+        place = self._queue.place
+        if not done:
+            place.schedule = Tally()
         if not self._await_turn():
             return []
-        place = self._queue.place
         pairs = place.pairs
-        if place.urgency() is Urgency.OLD:
+        if place.urgency(place) is Urgency.OLD:
             overdue_s = time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
             needed = self.limits.if_unknown if done else 1
             is_compared = all(case.total.rounds >= needed for case in self._cases_of(run, arms))
@@ -196,6 +201,8 @@ class Attribution(Experiment):
         rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
         failure = run.failure(run.anomalies[0])
         place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
+        place.schedule.rounds += len(rounds)
+        place.schedule.failed.update(arm for runs in rounds for arm in arms if runs[arm].has(failure))
         place.further += [runs[arms[-1]] for runs in rounds if runs[arms[-1]].anomalies]
         self._see_repetitions_on_base([runs[BASE] for runs in rounds])
         return rounds
@@ -212,7 +219,7 @@ class Attribution(Experiment):
     def _execute(self, specs: Mapping[str, RunSpec], together: int) -> Sequence[Outcome]:
         """Execute a turn's runs. The hunt begins no others while a lack of CPU may explain an undecided failure."""
         place, machine = self._queue.place, self._runs.machine
-        pauses_hunt = place.run.is_doubtful and place.urgency() is Urgency.UNDECIDED
+        pauses_hunt = place.run.is_doubtful and place.urgency(place) is Urgency.UNDECIDED
         with self._queue.executing(machine, max(len(specs), machine.limit if pauses_hunt else 0)):
             ended = self._runs.execute(specs, len(specs), together)
         place.pairs = self._runs.pairs_that_fit(ended)

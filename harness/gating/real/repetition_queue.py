@@ -9,7 +9,10 @@ from enum import IntEnum
 from threading import Condition, get_ident
 
 from harness.campaigns.shared_machine import SharedMachine
-from harness.gating.attribution import Outcome
+from harness.gating.attribution import Outcome, Tally
+
+FAINT_LEAD = 0.25
+"""A schedule with a smaller lead is far from a proof, and gets no precedence over a run that has just failed."""
 
 
 class Urgency(IntEnum):
@@ -27,7 +30,11 @@ class Place:
     """A failed run in the queue."""
 
     run: Outcome
-    urgency: Callable[[], Urgency]
+    arm: str
+    """the arm that has failed"""
+    urgency: Callable[[Place], Urgency]
+    schedule: Tally = field(default_factory=Tally)
+    """the rounds of the schedule that it is comparing"""
     is_suspect: bool = False
     """whether its failure was not known to be old when it had its first turn"""
     fruitless: int = 0
@@ -44,10 +51,15 @@ class Place:
             self._release()
         self._release = release
 
-    def rank(self) -> tuple[Urgency, int]:
-        """A failure that does not recur lets others go first. Old ones take few turns, and keep their order."""
-        urgency = self.urgency()
-        return urgency, 0 if urgency is Urgency.OLD else self.fruitless
+    def rank(self) -> tuple[Urgency, float, int]:
+        """The schedule that is nearest to a proof goes first, and one that shows nothing lets others pass.
+
+        Old failures take few turns, and keep their order.
+        """
+        urgency = self.urgency(self)
+        if urgency is Urgency.OLD:
+            return urgency, 0.0, 0
+        return urgency, -max(FAINT_LEAD, self.schedule.lead(self.arm)), self.fruitless
 
 
 class RepetitionQueue:

@@ -201,6 +201,29 @@ def test_an_old_failure_gets_no_repetition_while_another_is_undecided():
     assert sum(is_old) > 2
 
 
+def test_a_schedule_that_both_versions_fail_takes_no_turns_from_one_that_leans():
+    old = replace(SPEC, workload="old")
+    old_has_begun, new_has_begun = Event(), Event()
+
+    def script(version, spec):
+        if spec.workload != "old":
+            new_has_begun.set()
+            return outage("rejecting vote") if version == CHANGE else {}
+        old_has_begun.set()
+        assert new_has_begun.wait(60)
+        return outage("installing snapshot")
+
+    attribution, runs = attribution_of(script)
+    attribution.saw_on_base(Run(old, **outage("installing snapshot")))
+    with ThreadPoolExecutor(1) as thread:
+        examined = thread.submit(attribution.examine, Run(old, **outage("installing snapshot")))
+        assert old_has_begun.wait(60)
+        [case] = attribution.examine(Run(SPEC, **outage("rejecting vote")))
+        examined.result()
+    assert attribution.origin(case) == "new"
+    assert sum(run.spec.workload == "old" for _, run in runs.ended) <= 2
+
+
 def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compared():
     attribution, runs = attribution_of(lambda *_: {})
     runs.until = time.monotonic() + 60
