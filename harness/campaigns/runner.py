@@ -406,7 +406,8 @@ class CampaignRunner:
             self._finished(job, result)
 
     def _needs_rerun(self, job: Job, entry: Entry) -> bool:
-        return is_doubtful(entry, job.spec) and not self._work.examines_failures
+        is_examined = job.spec.time_limit <= self._work.examines_up_to_s and not saturates(job.spec)
+        return is_doubtful(entry, job.spec) and not is_examined
 
     def _forget(self, job: Job, why: str) -> None:
         if lane := self._lane_by_number.get(job.planned.number):

@@ -39,8 +39,8 @@ class WorkSource:
     """those of its first and its latest run"""
     overtime_s = 0.0
     """by how much the rerun that confirms a failure may exceed ``within_s``"""
-    examines_failures = False
-    """whether it repeats each failed run itself, so that one which lacked CPU time needs no rerun in isolation"""
+    examines_up_to_s = 0.0
+    """It repeats failed runs of up to this length itself, so a starved one needs no rerun in isolation."""
 
     def start(self, directory: Path) -> None:
         """Note that the first run is about to begin, and that the campaign keeps its files in ``directory``."""

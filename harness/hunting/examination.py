@@ -262,7 +262,7 @@ def _unserved_s(history: Sequence[Op]) -> float:
 
 def _exited(planned: Plan, cluster: LiveCluster) -> str:
     """Say why a node has exited by itself; "" if all run, or if a supervisor expects them to exit."""
-    if planned.adapter is not None and planned.adapter.restart_s is not None:
+    if planned.sut.is_supervised:
         return ""
     for node in planned.spec.member_names():
         if cluster.exit_reason(node) and not cluster.up(node) and not cluster.is_kept_down(node):

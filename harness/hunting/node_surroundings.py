@@ -16,7 +16,6 @@ from harness.live.third_party.open_files import listeners, written_files
 from harness.planning.plan import Plan
 from harness.running.client_mistakes import writing_nodes
 from harness.storage.walking import paths_below
-from harness.systems.user_file import ClientFileAdapter
 from nemeses.phrases import listing
 
 NO_DATA = (".log", ".out", ".err", ".pid", ".lock")
@@ -40,7 +39,7 @@ def is_visible(planned: Plan) -> bool:
 
 
 def has_leads(planned: Plan) -> bool:
-    return isinstance(planned.adapter, ClientFileAdapter) and planned.sut.has_leader
+    return planned.sut.has_client_file and planned.sut.has_leader
 
 
 def misplaced_data(cluster: LiveCluster, since: float) -> str:

@@ -60,6 +60,10 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether the harness asks the nodes for their roles, and sends clients to the leader if followers reject them"""
     forwards: bool = False
     """whether nodes pass requests on to the leader, which decides on the response"""
+    is_supervised: bool = False
+    """whether its nodes are expected to exit by themselves, and are then started again"""
+    has_client_file: bool = False
+    """whether the user has written its client and hooks"""
     has_wal: bool = False
     """whether the nodes store their records in Splitbrain's write-ahead log, and so recover from any crash"""
     skipped_monitors: tuple[str, ...] = ()
@@ -142,6 +146,8 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         helpers=adapter.helpers,
         max_clusters=adapter.max_clusters,
         is_probed=True,
+        is_supervised=adapter.restart_s is not None,
+        has_client_file=isinstance(adapter, ClientFileAdapter),
         clients_start_servers=isinstance(adapter, ClientFileAdapter) and adapter.clients_start_servers,
         run_defaults={"nodes": nodes} if nodes and not groups else {},
     )

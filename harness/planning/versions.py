@@ -36,6 +36,7 @@ SHARED = (
     "nodes.declarations",
     "nodes.design_choices",
     "nodes.promises",
+    "nodes.alterations",
     "nodes.liar",
     "nodes.rewriting",
     "nodes.tampering",

@@ -24,6 +24,7 @@ from harness.gating.failed_runs import finding_of_run
 from harness.gating.floor import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.real import tolerated
 from harness.gating.real.bench import Bench
+from harness.gating.real.rare_failures import USUAL_S
 from harness.gating.real.runs import PAIR, Run
 from harness.gating.real.runtime_runs import runtime_runs
 from harness.gating.real.subject import HUNT_SHARE
@@ -69,7 +70,7 @@ class RealHunt:
         )
         kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
         self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
-        self.scheduler.examines_failures = True
+        self.scheduler.examines_up_to_s = USUAL_S
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
         self._extra_time = ExtraTime(self.scheduler)
         self._began = time.monotonic()

@@ -221,7 +221,9 @@ def test_a_schedule_that_both_versions_fail_takes_no_turns_from_one_that_leans()
         [case] = attribution.examine(Run(SPEC, **outage("rejecting vote")))
         examined.result()
     assert attribution.origin(case) == "new"
-    assert sum(run.spec.workload == "old" for _, run in runs.ended) <= 2
+    is_old = [run.spec.workload == "old" for _, run in runs.ended]
+    last_leaning = max(number for number, one in enumerate(is_old) if not one)
+    assert sum(is_old[:last_leaning]) <= 2  # the pair that had begun
 
 
 def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compared():
