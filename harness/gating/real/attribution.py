@@ -41,7 +41,7 @@ SEARCH_SHARE = 0.5
 """the most of the remaining time in which a failure is made frequent; the rest is for the comparison"""
 OLD_SHARE = 3
 """While the hunt goes on, an old failure gets one in so many of the clusters."""
-GRACE_S = 30.0
+GRACE_S = 45.0
 """Until this long after the budget, an old failure still gets the repetitions that it needs."""
 REMEDY = (
     f"Give each version its own with --build, merge that edit separately, or list it in {IGNORED_FILE} if it "
@@ -150,7 +150,7 @@ class Attribution(Experiment):
         # Many failures are old and certain to recur, which one run of the base shows.
         of_base = {BASE: self._in_arm(run.spec, BASE)} if unknown else {}
         while not search.is_over and time.monotonic() < until and self._await_turn():
-            if place.urgency(place) is Urgency.OLD:
+            if place.urgency(place) is Urgency.OLD or self._is_late(arms, self.limits.if_unknown):
                 break
             self._note(f"trying longer and repeated faults, to make {sign} frequent")
             proposed = enumerate(search.propose(PAIR * place.pairs - len(of_base)), 1)
@@ -183,16 +183,12 @@ class Attribution(Experiment):
             place.schedule = Tally()
         if not self._await_turn():
             return []
+        if self._is_late(arms, self.limits.if_unknown if done or place.is_suspect else 1):
+            self._unrepeated += not done
+            return []
         pairs = place.pairs
-        if place.urgency(place) is Urgency.OLD:
-            overdue_s = time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
-            needed = self.limits.if_unknown if done else 1
-            is_compared = all(case.total.rounds >= needed for case in self._cases_of(run, arms))
-            if overdue_s > GRACE_S and is_compared and not place.is_suspect:
-                self._unrepeated += not done
-                return []
-            if overdue_s < 0:
-                pairs //= OLD_SHARE
+        if place.urgency(place) is Urgency.OLD and self._overdue_s < 0:
+            pairs //= OLD_SHARE
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
         numbers = range(done, done + max(1, PAIR * pairs // len(arms)))
         specs = {arm: self._in_arm(run.spec, arm) for arm in arms}
@@ -206,6 +202,18 @@ class Attribution(Experiment):
         place.further += [runs[arms[-1]] for runs in rounds if runs[arms[-1]].anomalies]
         self._see_repetitions_on_base([runs[BASE] for runs in rounds])
         return rounds
+
+    @property
+    def _overdue_s(self) -> float:
+        """For how long the budget has been over, not counting the extra time."""
+        return time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
+
+    def _is_late(self, arms: Sequence[str], rounds: int) -> bool:
+        """Return whether the extra time is not for this run, because so many ``rounds`` say that it is old."""
+        place = self._queue.place
+        cases = self._cases_of(place.run, arms)
+        is_compared = bool(cases) and all(case.total.rounds >= rounds for case in cases)
+        return self._overdue_s > GRACE_S and is_compared and place.urgency(place) is not Urgency.UNDECIDED
 
     def _await_turn(self) -> bool:
         """Wait for more urgent repetitions, and return whether there can be further runs."""
