@@ -1,3 +1,3 @@
 # Unpacks LevelDB 1.23 (BSD-3-Clause) from Debian 12, and installs what its build needs.
-apt-get install -qq --no-install-recommends ccache cmake g++ make >/dev/null
+apt-get install -qq -o DPkg::Lock::Timeout=300 --no-install-recommends ccache cmake g++ make >/dev/null
 sh -eu "$PROJECTS/debian_source.sh" leveldb
