@@ -16,6 +16,7 @@ from checkers.result import Verdict
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import State, read_state
 from harness.campaigns.side_by_side import SideBySide, is_doubtful
+from harness.campaigns.work_source import WorkSource
 from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
 from harness.running import resource_use
@@ -251,6 +252,20 @@ def test_a_timing_anomaly_of_a_starved_run_counts_if_it_recurs_alone(
     assert (len(made), len(state.runs), state.figures.invalid, code) == (runs, 4, invalid, min(invalid, 1))
     assert ("did not recur" in out) == (not invalid)
     assert all(Path("store/c/latest", entry.folder, "results.json").is_file() for entry in state.runs)
+
+
+@pytest.mark.parametrize(("up_to_s", "runs", "invalid"), [(1e6, 4, 1), (1e-6, 5, 0)])
+def test_a_starved_run_that_its_source_examines_gets_no_rerun(
+    call: Call, monkeypatch: pytest.MonkeyPatch, up_to_s: float, runs: int, invalid: int
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        return "invalid" if spec.seed == 1 and not is_alone() else "valid"
+
+    monkeypatch.setattr(WorkSource, "examines_up_to_s", up_to_s)
+    side_by_side(monkeypatch, 0.9)
+    made = install(monkeypatch, judge, lambda _: OUTAGE)
+    _, _, state = run(call, CAMPAIGN + "clusters: 4\n")
+    assert (len(made), state.figures.invalid) == (runs, invalid)
 
 
 @pytest.mark.parametrize(
