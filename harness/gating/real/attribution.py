@@ -9,6 +9,7 @@ from functools import partial
 
 from checkers.declarations import Severity
 from harness.diagnosis import declared
+from harness.diagnosis.identity import Identity
 from harness.gating.acceptance import OF_THE_BASE
 from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import (
@@ -97,9 +98,9 @@ class Attribution(Experiment):
             place.is_suspect = urgency(place) is not Urgency.OLD
             frequent = self._made_frequent(run, arms)
             cases = super().examine(frequent, arms) if frequent else []
-            is_repeated = frequent and (frequent.spec, frequent.anomalies) == (run.spec, run.anomalies)
+            is_repeated = frequent and _subject_of(frequent) == _subject_of(run)
             if not (is_repeated or any(case.is_new for case in cases)):
-                cases = super().examine(run, arms, same)
+                cases = list(dict.fromkeys([*cases, *super().examine(run, arms, same)]))
         for again in place.further:
             if not any(case.is_new for case in cases) and self._has_other_failure(again, run, arms):
                 cases = [*cases, *self.examine(again, arms)]
@@ -143,6 +144,8 @@ class Attribution(Experiment):
             return None
 
         def shows(again: Outcome) -> bool:
+            if sign in self._unknown_signs(again) and again.failure(sign).crash:
+                return True  # one defect can crash a node in several ways
             return again.has(run.failure(sign)) and (not lines or bool(lines & again.repeated_lines))
 
         search = FrequencySearch(run, sign, shows)
@@ -166,7 +169,10 @@ class Attribution(Experiment):
         only_this = replace(
             run, anomalies=[sign], side_effects=(), is_doubtful=run.is_doubtful and shown.is_doubtful
         )
-        return replace(only_this, spec=search.best.spec, directory=shown.directory, why=shown.why)
+        failures = run.failures if shown.has(run.failure(sign)) else shown.failures
+        return replace(
+            only_this, failures=failures, spec=search.best.spec, directory=shown.directory, why=shown.why
+        )
 
     def _see_repetitions_on_base(self, runs: Sequence[Outcome]) -> None:
         """If the base fails under the same faults, the failed run's lines may only be reworded."""
@@ -287,6 +293,11 @@ class Attribution(Experiment):
             f"Both versions have this failure, but the base did not run with its own "
             f"{listing(self.shared, NAMES_MAX)}. {REMEDY}"
         )
+
+
+def _subject_of(run: Outcome) -> tuple[RunSpec, list[Identity]]:
+    """Return what the repetitions of a run examine."""
+    return run.spec, list(map(run.failure, run.anomalies))
 
 
 def finding_of(case: Case, text: str, key: str = "") -> Finding:

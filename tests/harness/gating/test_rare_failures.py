@@ -14,6 +14,7 @@ from benchmarks.detection.attribution import FAULTS, SPEC
 from checkers.result import Anomaly, Result
 from harness.campaigns.journal_entry import Bite
 from harness.campaigns.shared_machine import SharedMachine
+from harness.diagnosis.identity import Identity
 from harness.gating.answers import Answer
 from harness.gating.attribution import BASE, CHANGE
 from harness.gating.real import runs as real_runs
@@ -117,6 +118,18 @@ def test_a_starved_failure_is_made_frequent_too_but_given_up_sooner():
     attribution, runs = attribution_of(lambda *_: {})
     assert list(map(attribution.origin, attribution.examine(starved))) == ["starved"]
     assert sum(name.startswith("search") for name, _ in runs.ended) < RUNS_MAX / 2
+
+
+def test_a_crash_for_another_new_reason_makes_a_schedule_promising_too():
+    def crashed(reason):
+        return {"anomalies": [OUTAGE], "failures": [Identity(OUTAGE, crash=reason)]}
+
+    attribution, runs = attribution_of(
+        lambda version, spec: crashed("log not found") if version == CHANGE and has_long_pause(spec) else {}
+    )
+    [case] = attribution.examine(Run(SPEC, **crashed("bad checksum")))
+    assert attribution.origin(case) == "new"
+    assert sum(name.startswith("search") for name, _ in runs.ended) < RUNS_MAX
 
 
 def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():
