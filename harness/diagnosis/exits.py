@@ -40,6 +40,7 @@ NOUNS = {
     "power-loss": "a power loss{on}",
     "upgrade": "a change of version{on}",
     "membership": "a change of membership",
+    "maintenance": "maintenance{on}",
 }
 
 
@@ -87,8 +88,11 @@ def circumstances(faults: Sequence[Fault], time: int | None, node: str = "") -> 
 def _noun(fault: Fault, node: str) -> str:
     targets = "" if fault.targets == [node] else prose.listing(fault.targets, 3)
     on, of = (f" on {targets}", f" of {targets}") if targets else ("", "")
-    if fault.family in NOUNS:
-        return NOUNS[fault.family].format(on=on, of=of)
+    family = (
+        fault.detail.get("how") if fault.family == "step" else fault.family
+    )  # a crash at a point says how
+    if family in NOUNS:
+        return NOUNS[family].format(on=on, of=of)
     shape = fault.detail.get("shape")
     article = "an" if fault.family.startswith(tuple("aeiou")) else "a"
     name = "Byzantine" if fault.family == "byzantine" else fault.family

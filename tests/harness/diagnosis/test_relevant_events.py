@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 
 from checkers.result import Anomaly
+from harness.diagnosis.exits import circumstances
+from harness.diagnosis.faults import Fault
 from harness.storage.experiments import Experiments, Replay, write_experiments
 from harness.storage.messages_file import Activity, write_messages
+from nemeses.phrases import Phrase
 from tests.harness.diagnosis.real_runs import power_loss, write_real
 from tests.harness.diagnosis.runs import (
     MS,
@@ -115,3 +118,11 @@ def test_the_cause_says_if_its_replays_lacked_the_other_faults_too(tmp_path, kep
     run.fault(0, S, "start")
     kill(run, 1, 2 * S)
     assert mentions(odd(run, tmp_path).cause, "without any fault") is is_faultless
+
+
+def test_a_headline_calls_a_crash_at_a_point_by_what_it_did():
+    detail = {"shape": "crash-at", "how": "power-loss"}
+    crash = Fault(0, "step", ["n0"], 1, 2, detail, "bit", Phrase("n0", "", ""), "")
+    named = circumstances([crash], None, "n0")
+    assert "power loss" in named
+    assert "crash-at" not in named
