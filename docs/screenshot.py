@@ -21,8 +21,8 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent
 PULL_REQUEST = "primary-backup-bug-duplicate-ack"
-GATE_SIZE, FAILURE_SIZE = "1100,490", "1280,644"
-RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
+GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,644"
+RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 2"
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,960"
 ONLY_STEPS = "<style>main > :not(#steps) { position: fixed; width: 90%; visibility: hidden }</style>"
