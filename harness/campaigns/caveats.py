@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from checkers import labels, scope
+from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.runs.antithesis import never_held
 from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.journal_entry import CONTROL, Entry, by_workload
@@ -12,6 +13,8 @@ from harness.campaigns.workload_totals import WorkloadTotals, overall
 from harness.limitations import Effect, Kind, Limitation, having
 from nemeses.phrases import count, listing
 
+ROUTINE_SHARE = 0.05
+"""A hunt makes extreme runs on purpose. It warns of those that tested little only above this share of its runs."""
 TOLERATED_MAX = 8
 """how many kinds of tolerated things a summary describes in full"""
 LONGER_FAULTS = "give one a length, as in `kill:one:30s`"
@@ -34,7 +37,8 @@ def limitations(entries: Sequence[Entry], tried: Tried | None = None) -> list[Li
         ]
     long = [entry for entry in entries if entry.group != SHORT]
     total = overall(tried.by_workload or by_workload(long))
-    return [*_of_hunt(tried), *_of_runs(long), *_unchecked(total, long), *tolerated(total, is_hunt=True)]
+    telling = _without_routine_outages(long, tried)
+    return [*_of_hunt(tried), *_of_runs(telling), *_unchecked(total, long), *tolerated(total, is_hunt=True)]
 
 
 def tolerated(total: WorkloadTotals, *, is_hunt: bool = False) -> Iterator[Limitation]:
@@ -48,6 +52,13 @@ def tolerated(total: WorkloadTotals, *, is_hunt: bool = False) -> Iterator[Limit
             )
         else:
             yield Limitation(Kind.TOLERATED, one.tolerated.what)
+
+
+def _without_routine_outages(entries: Sequence[Entry], tried: Tried) -> Sequence[Entry]:
+    """Leave out a hunt's runs that served hardly any request, unless there are many."""
+    others = [entry for entry in entries if entry.reason != MOSTLY_DOWN]
+    runs = len(entries) + (tried.short.runs if tried.short else 0)
+    return entries if len(entries) - len(others) > ROUTINE_SHARE * runs else others
 
 
 def _of_hunt(tried: Tried) -> Iterator[Limitation]:
@@ -64,7 +75,7 @@ def _of_hunt(tried: Tried) -> Iterator[Limitation]:
         yield Limitation(Kind.UNTRIED, tried.first_pass.summary)
     for name, why in tried.skipped.items():
         yield Limitation(Kind.WORKLOAD_SKIPPED, f"skipped the workload {name}: {why}", names=(name,))
-    if tried.short and tried.short.unknowns:
+    if tried.short and tried.short.unknown > ROUTINE_SHARE * tried.short.runs:
         commonest = max(tried.short.unknowns.values(), key=lambda reason: reason.runs)
         runs = count(commonest.runs, "short run")
         yield Limitation(Kind.UNKNOWN_RUNS, f"{runs} unknown, such as: {commonest.why}")

@@ -31,7 +31,7 @@ STEP = re.compile(rf"{COMMANDS.pattern}(?:\n\n{OUTPUT.pattern})?", re.MULTILINE 
 NUMBER = r"\d+([,.]\d+)*"
 PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
 """a command of ours that needs no shell"""
-BUSY_MACHINE = r"(?m)^warning\b.*(overloaded| s late|CPU|little was tested).*\n"
+BUSY_MACHINE = r"(?m)^warning\b.*(overloaded| s late|CPU).*\n"
 REAL_RUNS = {
     r"(?m)^(run \w+ \(.*?\)).*:$": r"\1",
     r"(?m)(^ +\d+\. .*\n)+": "EVENTS\n",

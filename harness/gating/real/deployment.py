@@ -121,7 +121,8 @@ class Deployments:
                 return skipped.after_failure()
             summary = "Both versions have the same images and services, so no upgrade was run."
             return Answer(summary=summary, skipped=True)
-        if self._bench.has_failed and not self._breaks and any(run.unknown for run in self._runs.values()):
+        is_open = not all(run.is_valid for run in self._runs.values())
+        if self._bench.has_failed and not self._breaks and is_open:
             return skipped.after_failure()
         checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
         workloads = listing(list(dict.fromkeys(run.spec.workload for run in self._runs.values())))

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
+from checkers.liveness.availability import MOSTLY_DOWN
 from harness.campaigns.caveats import limitations
+from harness.campaigns.hunt_coverage import Reason, ShortRuns, Tried
 from harness.campaigns.journal_entry import Entry
+from harness.limitations import Kind
 
 
 def valid(number: int, why: str, reason: str) -> Entry:
@@ -38,3 +43,10 @@ def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
         ["2 valid", "runs/1", "one"],
         ["1 valid", "runs/2", "one"],
     ]
+
+
+@pytest.mark.parametrize(("odd", "kinds"), [(1, set()), (20, {Kind.UNKNOWN_RUNS, Kind.CHECKER_WARNING})])
+def test_a_hunt_warns_of_runs_that_tested_little_only_if_they_are_many(odd, kinds):
+    short = ShortRuns(valid=100, unknowns={"sessions": Reason(odd, 1, "no key was read twice")})
+    runs = [valid(number, "hardly served", MOSTLY_DOWN) for number in range(odd)]
+    assert {one.kind for one in limitations(runs, Tried(workloads={}, shapes={}, short=short))} == kinds

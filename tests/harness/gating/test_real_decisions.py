@@ -456,3 +456,11 @@ def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypa
     questions._beside(hunt, bench, Deployments(bench), {})
     assert seen == order
     assert bench.runs.machine.is_closed
+
+
+def test_a_failed_upgrade_is_skipped_once_another_run_has_shown_a_new_failure():
+    bench = bench_of(failing(change="L", rollback="L"))
+    attributed(bench)
+    deployments = Deployments(bench)
+    deployments.run(inquiry())
+    assert deployments.answer([]).skipped
