@@ -76,8 +76,8 @@ class Attribution(Experiment):
         self._queue = RepetitionQueue()
         self._old_lines: set[str] = set()
         """what nodes kept logging in the outages that the base has too"""
-        self._unrepeated = 0
-        """how many runs with an old failure had no repetition before the budget ended"""
+        self._cut_short: set[Place] = set()
+        """the runs with an old failure whose repetitions the budget has ended"""
 
     def saw_on_base(self, run: Outcome) -> None:
         super().saw_on_base(run)
@@ -166,9 +166,8 @@ class Attribution(Experiment):
             of_base = {}
         if search.best is None or (shown := search.best.shown) is None or place.urgency(place) is Urgency.OLD:
             return None
-        only_this = replace(
-            run, anomalies=[sign], side_effects=(), is_doubtful=run.is_doubtful and shown.is_doubtful
-        )
+        # It has recurred, so passing rounds can no longer put it down to a lack of CPU time.
+        only_this = replace(run, anomalies=[sign], side_effects=(), is_doubtful=False)
         failures = run.failures if shown.has(run.failure(sign)) else shown.failures
         return replace(
             only_this, failures=failures, spec=search.best.spec, directory=shown.directory, why=shown.why
@@ -190,7 +189,7 @@ class Attribution(Experiment):
         if not self._await_turn():
             return []
         if self._is_late(arms, self.limits.if_unknown if done or place.is_suspect else 1):
-            self._unrepeated += not done
+            self._cut_short.add(place)
             return []
         pairs = place.pairs
         if place.urgency(place) is Urgency.OLD and self._overdue_s < 0:
@@ -276,9 +275,11 @@ class Attribution(Experiment):
         finding.level, finding.is_undecided = "warning", self.is_open(case)
         if origin == "old" and not case.total.failed[BASE]:  # the count of repetitions does not show it
             finding.text = OLD_ELSEWHERE
-        if origin == "old" and self._unrepeated:
-            runs = count(self._unrepeated, "further run")
-            finding.details.append(f"The budget ended before {runs} with an old failure could be repeated.")
+        if origin == "old" and self._cut_short:
+            runs = count(len(self._cut_short), "further run")
+            finding.details.append(
+                f"The budget ended before {runs} with an old failure had been fully repeated."
+            )
         if origin == "undecided" and self._may_accept(case):
             finding.text = self._why_undecided(case)
             finding.key = OF_THE_BASE + case.failure.name

@@ -132,6 +132,27 @@ def test_a_crash_for_another_new_reason_makes_a_schedule_promising_too():
     assert sum(name.startswith("search") for name, _ in runs.ended) < RUNS_MAX
 
 
+def test_a_starved_failure_that_recurs_only_in_the_search_is_not_excused():
+    once = iter([{"anomalies": [OUTAGE], "is_doubtful": True}])
+    attribution, _ = attribution_of(lambda version, _: next(once, {}) if version == CHANGE else {})
+    cases = attribution.examine(Run(SPEC, anomalies=[OUTAGE], is_doubtful=True))
+    assert answer_to(attribution, cases).verdict == "unknown"
+
+
+def test_repetitions_that_the_budget_ends_halfway_are_reported():
+    def script(*_):
+        runs.until = time.monotonic() + 60  # the budget is over, and only extra time is left
+        return {}
+
+    attribution, runs = attribution_of(lambda *_: {})
+    attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
+    for _ in range(3):
+        attribution.examine(Run(SPEC, anomalies=[LOST]))
+    runs.script = script
+    [finding] = answer_to(attribution, attribution.examine(Run(SPEC, anomalies=[LOST]))).findings
+    assert mentions(" ".join(finding.details), "budget", "1 further run")
+
+
 def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():
     attribution, _ = attribution_of(
         lambda version, spec: {"anomalies": [LOST] * (version == CHANGE or spec.faults != FAULTS)}
