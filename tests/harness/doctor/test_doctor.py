@@ -33,6 +33,7 @@ MISTAKES = {
     "cas that never fails": ("requests", "False", ("return result", "return result or None")),
     "zero for no key": ("requests", "None", ('return values.get(op["key"])', 'return values.get(op["key"], 0)')),
     "exception": ("requests", "NameError", ("result = self.call(op)", "result = self.call(request)")),
+    "field of another workload": ("requests", "'workloads'", ("result = self.call(op)", 'result = op["element"]')),
     "rejected writes": ("requests", "False", UNANSWERED_WRITES),
     "fixed port": ("requests", "`open`", ("connection((host, port)", "connection((host, 9001)")),
     "separate nodes": ("requests", "place.addresses", TWO_NODES, ('sys.argv[1] != "n0"', "False")),
