@@ -15,6 +15,15 @@ DaskOption = Annotated[
         "--dask", help="Execute runs on the Dask cluster at this address.", metavar="tcp://HOST:PORT"
     ),
 ]
+FittingClustersOption = Annotated[
+    int | None,
+    typer.Option(
+        min=1,
+        max=CLUSTERS_MAX,
+        help="Number of real clusters at once (default: as many as fit).",
+        metavar="N",
+    ),
+]
 ClustersOption = Annotated[
     int | None,
     typer.Option(

@@ -12,6 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, console, open_store, say
+from harness.cli.dask_option import FittingClustersOption
 from harness.cli.gate import PROTOCOL_MINUTES
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.doctor import machine, versions
@@ -77,12 +78,7 @@ def doctor(
         float | None,
         typer.Option(min=0.01, max=10_000, help="The gate's budget, to compare with its needs.", metavar="N"),
     ] = None,
-    clusters: Annotated[
-        int | None,
-        typer.Option(
-            min=1, max=64, help="Number of real clusters at once (default: as many as fit).", metavar="N"
-        ),
-    ] = None,
+    clusters: FittingClustersOption = None,
     strict: Annotated[
         bool, typer.Option("--strict", help="Exit with 2 if a missing fault would make a pass weak.")
     ] = False,

@@ -28,7 +28,7 @@ from harness.cli.common import (
     say,
     say_if_uncompiled,
 )
-from harness.cli.dask_option import DaskOption
+from harness.cli.dask_option import DaskOption, FittingClustersOption
 from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
@@ -117,12 +117,7 @@ def gate(
     nemesis: Annotated[
         list[str] | None, typer.Option(help="Hunt only with these faults; repeatable.", metavar="NAMES")
     ] = None,
-    clusters: Annotated[
-        int | None,
-        typer.Option(
-            min=1, max=64, help="Number of real clusters at once (default: as many as fit).", metavar="N"
-        ),
-    ] = None,
+    clusters: FittingClustersOption = None,
     min_runs: Annotated[
         int | None,
         typer.Option(min=0, help="Valid runs that a pass needs (default for a protocol: 300).", metavar="N"),
