@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from benchmarks.earlier import ROOT
-from harness.gating.real.builds import Build
-from harness.gating.real.source_lines import changed_lines, language_of
-from harness.gating.real.watch import Watch
+from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
+from harness.gating.real.changed_lines.source_lines import changed_lines, language_of
+from harness.gating.versions.builds import Build
 from harness.planning.spec import RunSpec
 from harness.planning.versions import cache_directory
 from harness.sim.probes import Statement
@@ -79,11 +79,11 @@ def drawn(lines: Iterable[Statement], seed: int) -> list[Statement]:
     return sorted(lines, key=lambda line: hashlib.sha256(f"{seed} {line}".encode()).digest())[:CHANGED_LINES]
 
 
-def watch_of(lines: Iterable[Statement], tree: Path, program: str, directory: Path) -> Watch:
+def watch_of(lines: Iterable[Statement], tree: Path, program: str, directory: Path) -> LineBreakpoints:
     """Prepare breakpoints in ``directory``, as the gate would for a change to these lines."""
     changed: dict[str, list[int]] = {}
     for name, line in lines:
         changed.setdefault(name, []).append(line)
-    watch = Watch(changed, Build(tree, products=[program]))
+    watch = LineBreakpoints(changed, Build(tree, products=[program]))
     watch.prepare(RunSpec(env="process"), [tree / program], directory)
     return watch

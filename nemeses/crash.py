@@ -27,9 +27,10 @@ from nemeses.family import (
     on_new_leader,
 )
 from nemeses.fault import Fault, Target
-from nemeses.phrases import listing, of_nodes
+from nemeses.phrases import of_nodes
 from nemeses.port import NodeState, ProcessPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing
 
 Strike = Callable[[Any, str], Awaitable[None]]
 """(port, node) -> brings the node down. The port has the interfaces that the fault uses"""

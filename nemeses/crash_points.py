@@ -2,7 +2,7 @@
 
 A point is a file operation, a log line or a send, named like ``sync wal/#.log``. One thread is held just before it,
 the program's other threads run on for a moment, and then the node crashes or the thread goes on. A run's nemesis
-driver injects these faults itself (harness/running/point_crashes.py and point_holds.py), because a sweep chooses its
+driver injects these faults itself (harness/running/faults/), because a sweep chooses its
 points while the run goes on.
 """
 
@@ -15,8 +15,9 @@ from msgspec.structs import replace
 
 from nemeses.family import LIFE, Parameter, Shape, Slot, single
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, number
+from nemeses.phrases import Phrase, number
 from nemeses.port import Interface, PowerPort, ProcessPort
+from splitbrain_io.english import listing
 
 CRASH_AT, SWEEP, SWEEP_POWER = "crash-at", "sweep", "sweep-power-loss"
 HOLD_AT = "hold-at"

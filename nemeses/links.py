@@ -9,8 +9,9 @@ from typing import Any
 import msgspec
 
 from nemeses.fault import Fault
-from nemeses.phrases import count, listing, mapping
+from nemeses.phrases import mapping
 from nemeses.port import ANY, EACH_MAX, Link, LinkCount, NetworkPort
+from splitbrain_io.english import count, listing
 
 NONE = LinkCount()
 

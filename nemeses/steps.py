@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, TypeAlias
 
 import msgspec
 
-from nemeses.phrases import duration, listing
+from splitbrain_io.english import duration, listing
 
 Action: TypeAlias = Literal[
     "write",

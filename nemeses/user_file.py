@@ -19,9 +19,10 @@ import msgspec
 from nemeses.draws import Draws
 from nemeses.family import EXECUTION, LIFE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, of_nodes
+from nemeses.phrases import Phrase, of_nodes
 from nemeses.port import BasePort, ClientPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing
 from splitbrain_loader import UserFileError, failure, load
 
 Act = Callable[[str, int], Any]

@@ -30,15 +30,15 @@ from splitbrain_loader.references import reference_of
 with own_packages():
     from checkers import scope
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
-    from harness.campaigns.html_report import campaign_report
-    from harness.campaigns.single_run import plan_of
-    from harness.campaigns.workload_totals import WorkloadTotals, overall
+    from harness.campaigns.calibration.single_run import plan_of
+    from harness.campaigns.output.html_report import campaign_report
+    from harness.campaigns.results.workload_totals import WorkloadTotals, overall
     from harness.checking.check import checked
     from harness.checking.request import Request
     from harness.checking.verdicts import result_lines
     from harness.diagnosis.case import of_run
     from harness.diagnosis.console import history_headline, run_headline
-    from harness.diagnosis.severity import signs, worst_first
+    from harness.diagnosis.severity import signatures, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
     from harness.planning.fields import HUNT, HUNT_FIELDS, PYTHON, resolve
     from harness.planning.functions import PARAMETERS
@@ -60,7 +60,7 @@ with own_packages():
 
 if TYPE_CHECKING:
     from harness.hunting.orchestration import HuntResult
-    from harness.hunting.scheduler import Bounds, Scheduler
+    from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 
 StrPath = str | os.PathLike[str]
 Function = Callable[[Any, Any], object] | str
@@ -125,7 +125,7 @@ class Outcome:
     @property
     def signs(self) -> list[str]:
         """The kinds of anomalies as ``checker:type``, worst first."""
-        return list(dict.fromkeys(signs(self.results)))
+        return list(dict.fromkeys(signatures(self.results)))
 
     @cached_property
     def report(self) -> Path:
@@ -275,7 +275,7 @@ def hunt(
 
 def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: int | None) -> Bounds:
     """Return the limits of a hunt, multiplied by pytest's effort. ``runs`` counts long and short runs together."""
-    from harness.hunting.scheduler import Bounds  # noqa: PLC0415
+    from harness.hunting.scheduling.scheduler import Bounds  # noqa: PLC0415
 
     effort = getattr(_test(), "effort", 1)
     seconds = minutes * 60 * effort if minutes else UNLIMITED_S

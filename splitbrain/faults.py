@@ -20,7 +20,7 @@ with own_packages():
         linger,
     )
     from nemeses.fault import Fault, Trigger
-    from nemeses.phrases import Phrase, count, listing, of_nodes
+    from nemeses.phrases import Phrase, of_nodes
     from nemeses.port import (
         ClientPort,
         ClockPort,
@@ -36,6 +36,7 @@ with own_packages():
     )
     from nemeses.targets import resolve
     from nodes.liar import Way
+    from splitbrain_io.english import count, listing
 
 __all__ = [
     "EXECUTION",

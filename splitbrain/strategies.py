@@ -12,7 +12,7 @@ from splitbrain._arguments import POSITIVE_INTEGER, brief_errors, expect
 from splitbrain_loader.names import own_packages
 
 with own_packages():
-    from harness.campaigns.single_run import plan_of
+    from harness.campaigns.calibration.single_run import plan_of
     from harness.errors import UsageError
     from harness.running.run import Recording
     from nemeses.fault import Fault

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 import pytest_splitbrain
-from harness.campaigns.campaign import Campaign, Group
-from harness.campaigns.gate import Gate
-from harness.campaigns.limits import Limits
+from harness.campaigns.criteria.pass_criteria import Gate
+from harness.campaigns.defining.campaign import Campaign, Group
+from harness.campaigns.defining.run_limits import Limits
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.planning.run_options import OPTIONS
@@ -44,14 +44,14 @@ BANS: dict[str, tuple[str, ...]] = {
     "time.time": (
         "harness/live/faults/damager.py",
         "harness/live/members/last_words.py",
-        "harness/gating/real/builds.py",
-        "harness/hunting/examination.py",
+        "harness/gating/versions/builds.py",
+        "harness/hunting/preparing/setup_mistakes.py",
     ),
     "time.time_ns": (
         "nodes/clock.py",
         "nodes/tcp/roster.py",
         "nodes/tcp/tls.py",
-        "harness/campaigns/tested_code.py",
+        "harness/campaigns/results/tested_code.py",
         "harness/live/containers/container.py",
         "harness/live/faults/mount.py",
         "harness/systems/pysyncobj_node.py",
@@ -63,14 +63,14 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/doctor",
         "harness/gating",
         "harness/hunting",
-        "harness/campaigns/jobs.py",
-        "harness/campaigns/limits.py",
-        "harness/campaigns/recovery_calibration.py",
-        "harness/running/resource_use.py",
-        "harness/campaigns/shared_machine.py",
-        "harness/campaigns/shrink_failures.py",
-        "harness/campaigns/side_by_side.py",
-        "harness/campaigns/starvation.py",
+        "harness/campaigns/executing/jobs.py",
+        "harness/campaigns/defining/run_limits.py",
+        "harness/campaigns/calibration/recovery_time.py",
+        "harness/running/recording/resource_use.py",
+        "harness/campaigns/executing/shared_machine.py",
+        "harness/campaigns/failures/shrink_failures.py",
+        "harness/campaigns/executing/cluster_concurrency.py",
+        "harness/campaigns/results/starvation.py",
         "harness/systems/user_client.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",
@@ -93,7 +93,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "time.sleep": (
         "harness/vm/machine.py",
-        "harness/gating/real/builds.py",
+        "harness/gating/versions/builds.py",
         "harness/live",
         "nodes/replica.py",
         "nodes/daemon.py",
@@ -117,8 +117,8 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "subprocess.Popen": (
         "harness/live",
-        "harness/campaigns/worker_pool.py",
-        "harness/gating/real/builds.py",
+        "harness/campaigns/executing/worker_pool.py",
+        "harness/gating/versions/builds.py",
         "harness/systems/mcp_host.py",
         "harness/vm",
         "nodes/daemon.py",
@@ -252,8 +252,8 @@ def test_protocols_do_not_import_one_another(protocol: str) -> None:
 def test_nothing_decides_by_address_or_hash() -> None:
     # These only ask whether they have met an object before, so no result depends on its address.
     walk_object_graphs = (
-        "gating/resources/memory.py",
-        "gating/resources/work.py",
+        "gating/simulated/measuring/memory.py",
+        "gating/simulated/measuring/work.py",
         "raft/invariants/copies.py",
         "sim/state_changes.py",
         "shrinking/whole_state.py",

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.journal_entry import Bite
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.comparing.comparison import Question
 from nodes.raft.messages import Heartbeat
 from splitbrain_loader.renamed import alias_fields
@@ -35,5 +35,5 @@ def test_the_name_that_was_set_last_wins(first, second, value):
 
 def test_constructors_take_their_released_keywords():
     assert Heartbeat(1, 2, 3, edition=1) == Heartbeat(1, 2, 3, version=1)
-    assert Bite(bit=2, did_not_bite=1) == Bite(2, 1)
+    assert FaultEffects(bit=2, did_not_bite=1) == FaultEffects(2, 1)
     assert Question(name="n", words="w", unit="s", value=lambda run: run + 1).value(1) == 2

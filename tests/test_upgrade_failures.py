@@ -9,11 +9,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.conclusion import StoredGate
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.criteria.conclusion import StoredGate
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.results.journal_entry import Entry
 from harness.diagnosis.case import of_run
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.shrinking.experiments import BUDGET_VARIABLE
@@ -51,7 +51,7 @@ def _restored_budget(monkeypatch):
 
 def stored(hunt: Path, name: str, spec: RunSpec) -> Entry:
     assert execute(spec, hunt / name, report=False).verdict == "invalid"
-    found = signs(of_run(run_reader.read(hunt / name)).results)
+    found = signatures(of_run(run_reader.read(hunt / name)).results)
     return replace(VALID, folder=name, verdict="invalid", sign=found[0], anomalies=found)
 
 

@@ -13,13 +13,13 @@ from typing import NamedTuple, cast
 
 import numpy as np
 
-from harness.campaigns.shared_machine import SharedMachine
+from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.errors import VERDICT_CODES
 from harness.gating.answers import Answer
-from harness.gating.attribution import Case
-from harness.gating.real.attribution import Attribution
-from harness.gating.real.runs import Run, Runs
-from harness.gating.real.subject import Subject
+from harness.gating.attribution import FailureCase
+from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.versions.subject import Subject
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
 
@@ -75,8 +75,8 @@ class ScriptedRuns:
     def pairs_that_fit(self, _ended: object) -> int:
         return 1
 
-    def execute(self, specs: Mapping[str, RunSpec], *_sizes: int) -> list[Run]:
-        return [Run(spec, anomalies=[SIGN] if self._fails(spec) else []) for spec in specs.values()]
+    def execute(self, specs: Mapping[str, RunSpec], *_sizes: int) -> list[RealRun]:
+        return [RealRun(spec, anomalies=[SIGN] if self._fails(spec) else []) for spec in specs.values()]
 
     def _fails(self, spec: RunSpec) -> bool:
         situation = self._situation
@@ -94,10 +94,10 @@ def exit_code(situation: Situation, draws: np.random.Generator) -> int:
     attribution = Attribution(
         Subject(SPEC, "/"), runs, [SIGN] if situation.is_accepted else [], lambda _: None
     )
-    cases: list[Case] = []
+    cases: list[FailureCase] = []
     for _ in range(situation.failures):
         if not any(case.is_new for case in cases):
-            cases += attribution.examine(Run(SPEC, anomalies=[SIGN], is_doubtful=situation.is_starved))
+            cases += attribution.examine(RealRun(SPEC, anomalies=[SIGN], is_doubtful=situation.is_starved))
     answer = Answer(summary="")
     attribution.report(cases, answer)
     return VERDICT_CODES[answer.verdict]

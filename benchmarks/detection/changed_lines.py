@@ -32,7 +32,7 @@ from typing import Any, NamedTuple
 
 from benchmarks import compiled_programs as programs
 from benchmarks.compiled_programs import shell
-from harness.gating.real.watch import Observed
+from harness.gating.real.changed_lines.breakpoints import Observed
 from harness.live.processes.breakpoints import tracing
 from harness.planning.run_options import BREAKPOINTS
 from harness.planning.spec import RunSpec

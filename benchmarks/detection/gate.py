@@ -36,7 +36,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from benchmarks.earlier import ROOT
-from harness.gating.acceptance import OF_A_SYNC
+from harness.gating.versions.acceptance import OF_A_SYNC
 
 PROJECTS = ROOT / "benchmarks/projects"
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}

@@ -34,10 +34,10 @@ from msgspec.structs import replace
 
 from benchmarks.detection.gate import read
 from benchmarks.earlier import ROOT
-from harness.gating.mutation import survey
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.preparation import prepare
-from harness.hunting.space import SearchSpace
+from harness.gating.simulated.mutation import survey
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.spec import RunSpec
 from harness.planning.version_loader import PROTOCOL_PACKAGES
 from harness.sim import invariants

@@ -22,14 +22,15 @@ from itertools import count
 from pathlib import Path
 
 from benchmarks.earlier import ROOT
-from harness.campaigns.limits import SpentError, within
-from harness.diagnosis.severity import signs
-from harness.hunting import generate_long_run, short_recipes
-from harness.hunting.corpus import Corpus
-from harness.hunting.execute_short_runs import BROKEN, LIMITS, batch
-from harness.hunting.preparation import prepare
-from harness.hunting.simulated_scheduler import LONG_SHARE
-from harness.hunting.space import SearchSpace
+from harness.campaigns.defining.run_limits import SpentError, within
+from harness.diagnosis.severity import signatures
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes import long_runs as generate_long_run
+from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.recipes.simulated import table
+from harness.hunting.scheduling.simulated_scheduler import LONG_SHARE
+from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.simulating.execute_short_runs import BROKEN, LIMITS, batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -63,7 +64,7 @@ def long_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, float
         with suppress(SpentError), within(LIMITS):
             recording = Recording(make_plan(run.spec), None)
             recording.make(None)
-            failed = bool(signs(recording.results()))
+            failed = bool(signatures(recording.results()))
         yield run.recipe, failed, time.process_time() - began
 
 
@@ -101,9 +102,7 @@ def main() -> None:
         *SYSTEMS,
         *(str(file) for file in files if "regressions(" in file.read_text()),
     ]
-    totals: Totals = {
-        recipe.name: Counter() for recipe in (*generate_long_run.RECIPES, *short_recipes.RECIPES)
-    }
+    totals: Totals = {recipe.name: Counter() for recipe in (*generate_long_run.RECIPES, *table.RECIPES)}
     with ProcessPoolExecutor(given.jobs) as pool:
         hunts = [
             pool.submit(hunt, system, bug, given.seconds, given.seed)

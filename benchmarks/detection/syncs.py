@@ -19,9 +19,9 @@ from unittest.mock import patch
 
 from benchmarks.detection import gate
 from benchmarks.earlier import ROOT
+from harness.gating.real.asking.syncs import PAIRS_MAX, SyncComparison
+from harness.gating.real.executing.runs import PAIR, Workers
 from harness.gating.real.questions import RealQuestions
-from harness.gating.real.runs import PAIR, Workers
-from harness.gating.real.syncs import PAIRS_MAX, SyncComparison
 
 TIMES = "SYNC_COMPARISONS"
 """the variable that tells a project's gate how often to compare"""

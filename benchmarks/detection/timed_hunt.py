@@ -22,10 +22,11 @@ from pathlib import Path
 from runpy import run_path
 from typing import Any, NoReturn
 
-from checkers import registry
 from harness.campaigns.jobs import Batch, Job, guarded, make
-from harness.hunting.orchestration import HuntObserver, HuntRequest, hunt
 from harness.hunting.scheduler import Bounds
+
+from checkers import registry
+from harness.hunting.orchestration import HuntObserver, HuntRequest, hunt
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 

@@ -32,11 +32,11 @@ from statistics import median
 import msgspec
 
 from benchmarks.earlier import ROOT, checkout
-from harness.campaigns.hunt_coverage import ShortRuns
-from harness.campaigns.limits import resident_mb
-from harness.hunting.corpus import Corpus
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.space import SearchSpace, search_space
+from harness.campaigns.defining.run_limits import resident_mb
+from harness.campaigns.results.hunt_coverage import ShortRuns
+from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.search_space.space import SearchSpace, search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 

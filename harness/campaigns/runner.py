@@ -16,26 +16,35 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
-from harness.campaigns import caveats
-from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
-from harness.campaigns.conclusion import StoredGate
-from harness.campaigns.expected_bugs import Hunt, hunts
-from harness.campaigns.gate import Judgement, judge
-from harness.campaigns.hunt_coverage import Tried
-from harness.campaigns.jobs import Batch, Failure, Job, Nearest, Place, attempt, blank, heartbeat, results
-from harness.campaigns.journal_entry import Entry, Figures, figures
-from harness.campaigns.junit import junit
-from harness.campaigns.known_failures import FIRST, PLACE, asks, recurrences, tries
-from harness.campaigns.known_failures import Failure as KnownFailure
-from harness.campaigns.markdown_summary import summary
-from harness.campaigns.matrix_labels import program_names
-from harness.campaigns.recovery_calibration import Recoveries
-from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.shared_machine import SharedMachine
-from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
-from harness.campaigns.tested_code import CodeRecord
-from harness.campaigns.work_source import Summary, WorkSource
-from harness.campaigns.worker_pool import LocalPool
+from harness.campaigns.calibration.recovery_time import Recoveries
+from harness.campaigns.criteria.conclusion import StoredGate
+from harness.campaigns.criteria.expected_bugs import hunts
+from harness.campaigns.criteria.pass_criteria import Judgement, judge
+from harness.campaigns.defining.campaign import CLUSTERS_MAX, Campaign, Keep, Planned, baselines, digest
+from harness.campaigns.defining.matrix_labels import program_names
+from harness.campaigns.executing.cluster_concurrency import SideBySide, is_doubtful, most_clusters, saturates
+from harness.campaigns.executing.jobs import (
+    Batch,
+    Job,
+    JobError,
+    Nearest,
+    WorkerPool,
+    attempt,
+    blank,
+    heartbeat,
+    results,
+)
+from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.campaigns.executing.work_source import Summary, WorkSource
+from harness.campaigns.executing.worker_pool import LocalPool
+from harness.campaigns.failures.known_failures import FIRST, PLACE, KnownFailure, asks, recurrences, tries
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.junit import junit
+from harness.campaigns.output.markdown_summary import summary
+from harness.campaigns.results import caveats
+from harness.campaigns.results.journal_entry import Entry, Figures, figures
+from harness.campaigns.results.recurrence import Recurrence
+from harness.campaigns.results.tested_code import CodeRecord
 from harness.errors import HarnessError
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
@@ -74,35 +83,6 @@ class Header(msgspec.Struct):
     digest: str
     started: str
     format: Literal[1] = 1
-
-
-class State(msgspec.Struct, kw_only=True):
-    """The content of ``campaign.json``. ``state`` is ``running`` until the end.
-
-    ``hunts`` records whether each expected bug was caught. ``trend`` has the totals of every execution of the
-    campaign, ending with this one.
-    """
-
-    format: Literal[1] = 1
-    name: str
-    file: str
-    state: Literal["running", "finished"]
-    started: str
-    seeds: str
-    digest: str
-    code: int
-    gate: StoredGate
-    figures: Figures
-    hunts: list[Hunt] = []
-    runs: list[Entry]
-    baseline: list[Entry]
-    trend: list[Figures]
-    known: list[Recurrence] = []
-    """what became of the failures that earlier campaigns found, and which failures are new"""
-    tried: Tried | None = None
-    """what the runs have tested, if the campaign is a hunt (it draws its runs at random)"""
-    interrupted: bool = False
-    """whether the campaign has stopped before its end"""
 
 
 class _Lane:
@@ -211,7 +191,7 @@ class CampaignRunner:
         self._has_retried_sharing = False
         self._doubtful: dict[int, tuple[Job, Entry]] = {}
         """by their numbers, the runs whose timing anomalies wait for confirmation"""
-        self._repeated_signs: set[str] = set()
+        self._repeated_signatures: set[str] = set()
 
     def open(self, *, resume: bool) -> bool:
         """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened.
@@ -242,7 +222,7 @@ class CampaignRunner:
             lane.back(entry)
         return self.resumed
 
-    def run(self, jobs: int | Place) -> Judgement:
+    def run(self, jobs: int | WorkerPool) -> Judgement:
         """Execute the remaining runs and evaluate the pass criteria.
 
         ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Runs on real clusters follow,
@@ -280,11 +260,11 @@ class CampaignRunner:
         """Evaluate the runs that have ended, and write the result files."""
         return self._write("finished")
 
-    def _run_simulated(self, place: Place) -> None:
+    def _run_simulated(self, place: WorkerPool) -> None:
         for job, result in results(place, lambda: self._next(live=False), self.progress.waiting):
             self._finished(job, result)
 
-    def _run_rest(self, local: Place, remote: Place | None) -> None:
+    def _run_rest(self, local: WorkerPool, remote: WorkerPool | None) -> None:
         """Execute runs side by side in workers for as long as possible, then one alone in this process, and so on."""
         place = local if remote is None else Nearest(remote, local)
         machine, source = self.machine, partial(self._next_admitted, remote)
@@ -301,7 +281,7 @@ class CampaignRunner:
                     outcome = attempt(alone)
             self._ended(alone, outcome)
 
-    def _next_admitted(self, remote: Place | None) -> Job | Batch | None:
+    def _next_admitted(self, remote: WorkerPool | None) -> Job | Batch | None:
         """Return the next job for a worker, if the machine's other users leave room for it."""
         limit = self.clusters.limit
         if remote is not None and self._is_remote:  # a run that waits in a queue there would end too late
@@ -312,7 +292,7 @@ class CampaignRunner:
         self.machine.count(self._in_workers)
         return job
 
-    def _next_beside(self, remote: Place | None) -> Job | Batch | None:
+    def _next_beside(self, remote: WorkerPool | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
         lane = next((lane for lane in self._lanes if lane.live and lane.is_ready), None)
         spec = (
@@ -346,7 +326,7 @@ class CampaignRunner:
         """Return the next job for this process. Most confirmations come last, because they must run alone."""
         if (urgent := self._urgent()) is not None:
             first, entry = urgent
-            self._repeated_signs.add(entry.sign)
+            self._repeated_signatures.add(entry.sign)
             return self._job(first.planned)
         job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
         while job is None and self._doubtful:
@@ -369,7 +349,7 @@ class CampaignRunner:
         if self._work.real_base is None:
             return None
         for job, entry in self._doubtful.values():
-            is_new = entry.sign not in self._repeated_signs and not self._is_established(entry)
+            is_new = entry.sign not in self._repeated_signatures and not self._is_established(entry)
             if is_new and self._fits(job.spec):
                 return job, entry
         return None
@@ -386,17 +366,17 @@ class CampaignRunner:
         excuse = self._work.attempt_ended(job, result, shared=shared)
         self._recover(job, result, shared=shared)
         first = self._doubtful.pop(job.planned.number, None)
-        if isinstance(result, Failure) and first is not None:
+        if isinstance(result, JobError) and first is not None:
             shutil.rmtree(job.folder, ignore_errors=True)
             self.progress.note("", job.relative)
             self._unconfirmed(*first)
-        elif isinstance(result, Failure) and result.cut_off:
+        elif isinstance(result, JobError) and result.cut_off:
             shutil.rmtree(job.folder, ignore_errors=True)
             self._forget(job, f"{job.relative}: {result.message}")
         elif excuse:
             node_data.delete(Path(job.folder))
             self._forget(job, excuse)
-        elif isinstance(result, Failure) and result.at_start and shared:
+        elif isinstance(result, JobError) and result.at_start and shared:
             self._restart(job, result)
         elif isinstance(result, Entry) and shared and self._needs_rerun(job, result):
             self._postpone(job, result)
@@ -414,7 +394,7 @@ class CampaignRunner:
             lane.busy -= 1
         self.progress.note(why, job.relative)
 
-    def _restart(self, job: Job, failure: Failure) -> None:
+    def _restart(self, job: Job, failure: JobError) -> None:
         """Retry a run whose cluster failed to start alongside others: first with fewer clusters, then alone."""
         self._failed_starts[job.planned.number] += 1
         self._restarts.append(job.planned)
@@ -427,10 +407,10 @@ class CampaignRunner:
             )
         self.progress.note(text, job.relative)
 
-    def _recover(self, job: Job, result: Entry | Failure, *, shared: bool) -> None:
+    def _recover(self, job: Job, result: Entry | JobError, *, shared: bool) -> None:
         """Raise the number of clusters again, if a result shows that failed starts need not have lowered it."""
         failed_starts = self._failed_starts[job.planned.number]
-        if isinstance(result, Failure):
+        if isinstance(result, JobError):
             if result.at_start and failed_starts and not shared:  # the other clusters were not the cause
                 self.clusters.recover(job.name, CLUSTERS_MAX)
         elif shared:
@@ -512,17 +492,17 @@ class CampaignRunner:
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         if isinstance(job, Batch):
-            if isinstance(result, Failure):
+            if isinstance(result, JobError):
                 raise HarnessError(f"{job.name}: {result.message}")
             self._work.batch_ended(job, result)
-        elif isinstance(result, Failure) or self._work.run_ended(job, result):
+        elif isinstance(result, JobError) or self._work.run_ended(job, result):
             self._record(job, result)
         else:
             shutil.rmtree(job.folder, ignore_errors=True)
             self._forget(job, "")
 
-    def _record(self, job: Job, result: Entry | Failure) -> None:
-        if isinstance(result, Failure):
+    def _record(self, job: Job, result: Entry | JobError) -> None:
+        if isinstance(result, JobError):
             entry = blank(job)
             entry.failed, entry.refused = not result.usage, result.usage
             blamed = "the run could not start" if result.usage else "internal error in splitbrain"

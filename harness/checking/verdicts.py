@@ -59,9 +59,9 @@ def result_lines(
 
 
 def _signs(results: Sequence[Result]) -> list[str]:
-    from harness.diagnosis.severity import signs  # noqa: PLC0415 (only failures need it)
+    from harness.diagnosis.severity import signatures  # noqa: PLC0415 (only failures need it)
 
-    return signs(results)
+    return signatures(results)
 
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:

@@ -11,10 +11,10 @@ from typing import Annotated
 import typer
 
 from checkers import Record, create, merge
-from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.display import CampaignProgress
-from harness.campaigns.expected_bugs import Hunt, hunts
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.criteria.expected_bugs import Hunt, hunts
+from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.campaigns.output.display import CampaignProgress
+from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.checker_choice import checkers_of
 from harness.checking.histories import load as load_history
@@ -22,9 +22,9 @@ from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.cli.run import check_plan
 from harness.errors import OK, UsageError, nearest
-from nemeses.phrases import count
 from nodes.description import System
 from nodes.systems import SYSTEMS
+from splitbrain_io.english import count
 from workloads import registry as workloads
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))

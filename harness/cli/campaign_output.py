@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from harness.campaigns.display import surprising
-from harness.campaigns.journal_entry import Entry
-from harness.campaigns.runner import State
-from harness.campaigns.shrink_failures import Minimized
+from harness.campaigns.failures.shrink_failures import Minimized
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.display import surprising
+from harness.campaigns.results.journal_entry import Entry
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
 from harness.diagnosis.brief import Room

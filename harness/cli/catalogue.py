@@ -85,7 +85,7 @@ def _bugs_of(system: str) -> Rows:
 
 def _campaigns() -> Rows:
     """List each campaign with the first sentence of the comment at the top of its file."""
-    from harness.campaigns.campaign import ready  # noqa: PLC0415
+    from harness.campaigns.defining.campaign import ready  # noqa: PLC0415
 
     rows: Rows = []
     for name, path in ready().items():

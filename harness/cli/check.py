@@ -18,8 +18,8 @@ from harness.checking.verdicts import say_results
 from harness.cli.latest import latest_run
 from harness.errors import VERDICT_CODES
 from harness.old_imports import attributes_of
-from nemeses.phrases import count
 from splitbrain_io.console import say
+from splitbrain_io.english import count
 from splitbrain_io.printable import printable
 
 __getattr__ = attributes_of(__name__)

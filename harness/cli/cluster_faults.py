@@ -13,7 +13,7 @@ from harness.cli.cluster_table import show, tabulated
 from harness.cli.common import DEFAULT_STORE, StoreOption, say
 from harness.errors import INVALID, OK, UNKNOWN
 from harness.planning.flags import parse_pairs
-from harness.running.caller import DEFINITE
+from harness.running.clients.caller import DEFINITE
 
 
 def request(

@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.jobs import Place
-from harness.campaigns.side_by_side import CLUSTERS_MAX
+from harness.campaigns.defining.campaign import CLUSTERS_MAX
+from harness.campaigns.executing.jobs import WorkerPool
 
 DaskOption = Annotated[
     str | None,
@@ -36,10 +36,10 @@ ClustersOption = Annotated[
 ]
 
 
-def place_of(scheduler: str | None, jobs: int | None) -> Place | None:
+def place_of(scheduler: str | None, jobs: int | None) -> WorkerPool | None:
     """Connect to the Dask scheduler, or return None if none was given. Raises UsageError if it cannot be used."""
     if scheduler is None:
         return None
-    from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415 (optional dependency)
+    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415 (optional dependency)
 
     return DaskCluster(scheduler, jobs)

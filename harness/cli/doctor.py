@@ -19,10 +19,10 @@ from harness.doctor import machine, versions
 from harness.doctor.checkup import Checkup
 from harness.doctor.rows import Row, Status, conclusion
 from harness.errors import OK, UsageError, nearest
-from harness.gating.floor import Floor
-from harness.gating.real.subject import Choices, Subject
-from harness.hunting.examination import with_advice
+from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.results.minimum_work import Floor
 from harness.hunting.orchestration import listed_names
+from harness.hunting.preparing.setup_mistakes import with_advice
 from harness.planning.fields import HUNT, HUNT_FIELDS, resolve
 from harness.planning.flags import HUNT_FLAGS, parse_pairs
 from harness.planning.options import warn_of_unused

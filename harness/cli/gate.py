@@ -41,9 +41,9 @@ from splitbrain_io.progress import status_line
 from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
-    from harness.gating.decision import Decision
-    from harness.gating.scope import Scope
-    from harness.gating.shipment import Remote
+    from harness.gating.results.decision import Decision
+    from harness.gating.scope import GateScope
+    from harness.gating.versions.dask_versions import Remote
     from harness.planning.spec import RunSpec
 
 
@@ -139,12 +139,12 @@ def gate(
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
-    from harness.gating import diff  # noqa: PLC0415
-    from harness.gating.decision import Decision  # noqa: PLC0415
-    from harness.gating.floor import PROTOCOL_RUNS, Floor  # noqa: PLC0415
-    from harness.gating.gate import Gate  # noqa: PLC0415
-    from harness.gating.real.subject import Choices  # noqa: PLC0415
+    from harness.gating.gate import ChangeGate  # noqa: PLC0415
+    from harness.gating.real.versions.subject import Choices  # noqa: PLC0415
     from harness.gating.recording import recorded  # noqa: PLC0415
+    from harness.gating.results import diff  # noqa: PLC0415
+    from harness.gating.results.decision import Decision  # noqa: PLC0415
+    from harness.gating.results.minimum_work import PROTOCOL_RUNS, Floor  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
     from harness.hunting.orchestration import listed_names  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
@@ -208,7 +208,7 @@ def gate(
         runs, budget_s=60 * budget, requires_runs=min_runs is not None or budget >= PROTOCOL_MINUTES
     )
     with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:
-        asking = Gate(
+        asking = ChangeGate(
             scope.change,
             commit,
             floor,
@@ -245,8 +245,8 @@ def _is_dirty(root: Path, outputs: Sequence[Path]) -> bool:
 @contextmanager
 def _reporting_if_interrupted(directory: Path, files: ResultFiles) -> Iterator[None]:
     """After Ctrl-C, write the report of each hunt so far. Their failures may be the base's too."""
-    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
-    from harness.campaigns.markdown_summary import escaped  # noqa: PLC0415
+    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
+    from harness.campaigns.output.markdown_summary import escaped  # noqa: PLC0415
 
     try:
         yield
@@ -267,10 +267,12 @@ def _progress(first: str) -> Iterator[Callable[[str], None]]:
         yield say if is_verbose() else show
 
 
-def _remote(scheduler: str | None, jobs: int | None, scope: Scope, outputs: Sequence[Path]) -> Remote | None:
+def _remote(
+    scheduler: str | None, jobs: int | None, scope: GateScope, outputs: Sequence[Path]
+) -> Remote | None:
     """Connect to a Dask scheduler, if one was given. Raises UsageError."""
-    from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415
-    from harness.gating.shipment import Remote  # noqa: PLC0415
+    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415
+    from harness.gating.versions.dask_versions import Remote  # noqa: PLC0415
 
     if scheduler is None:
         return None
@@ -296,7 +298,7 @@ def _arguments(**values: object) -> list[Argument]:
 
 def _report(decision: Decision, directory: Path, copies: Sequence[tuple[Path, str]]) -> None:
     """Write and print the decision. ``copies`` are further files, each with the flag that named it."""
-    from harness.gating import reports, terminal  # noqa: PLC0415
+    from harness.gating.output import reports, terminal  # noqa: PLC0415
 
     page = reports.write(decision, directory)
     for path, flag in copies:

@@ -16,6 +16,6 @@ def with_gate_versions(run: Path, note: Callable[[str], None] = say) -> Abstract
     found = change_of(run)
     if found is None or not (found[0] / SOURCES_FILE).is_file():
         return nullcontext()
-    from harness.gating.restoring import restored  # noqa: PLC0415 (slow to import)
+    from harness.gating.versions.restoring import restored  # noqa: PLC0415 (slow to import)
 
     return restored(run, found[0], note)

@@ -13,8 +13,8 @@ from harness.planning.spec import SECOND
 from harness.report import run_report
 from harness.running.replay import Replayed, recorded_plan
 from harness.storage import guest_file
-from nemeses.phrases import listing
 from splitbrain_io.console import say_error
+from splitbrain_io.english import listing
 
 INPUTS_MAX = 5
 UNITS_NS = {"ms": SECOND // 1000, "s": SECOND, None: SECOND}

@@ -12,8 +12,8 @@ from typing import Annotated, Any
 import typer
 from msgspec.structs import replace
 
-from harness.campaigns.html_report import campaign_report
-from harness.campaigns.shrink_failures import Minimized, OnProgress
+from harness.campaigns.failures.shrink_failures import Minimized, OnProgress
+from harness.campaigns.output.html_report import campaign_report
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
@@ -42,7 +42,7 @@ from harness.cli.shrink import progress_reporter
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, nearest
 from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
-from harness.hunting.scheduler import Bounds, Scheduler
+from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 from harness.limitations import WEAKLY, Kind, Limitation, brief_lines
 from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs

@@ -22,8 +22,8 @@ def known(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """List the failures saved by earlier campaigns, with the dates when each appeared and stopped reproducing."""
-    from harness.campaigns.known_failures import drop as forget  # noqa: PLC0415 (imported lazily)
-    from harness.campaigns.known_failures import failures  # noqa: PLC0415
+    from harness.campaigns.failures.known_failures import drop as forget  # noqa: PLC0415 (imported lazily)
+    from harness.campaigns.failures.known_failures import failures  # noqa: PLC0415
 
     where = open_store(store)
     if drop is not None:

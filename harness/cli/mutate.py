@@ -51,9 +51,9 @@ def mutate(
     jobs: JobsOption = None,
 ) -> int:
     """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
-    from harness.gating.mutation import survey  # noqa: PLC0415
-    from harness.gating.mutation.advice import advice  # noqa: PLC0415
-    from harness.gating.mutation.outcomes import State, tally  # noqa: PLC0415
+    from harness.gating.simulated.mutation import survey  # noqa: PLC0415
+    from harness.gating.simulated.mutation.advice import advice  # noqa: PLC0415
+    from harness.gating.simulated.mutation.outcomes import MutantState, tally  # noqa: PLC0415
     from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
     from harness.planning.flags import parse_pairs  # noqa: PLC0415
     from harness.planning.options import warn_of_unused  # noqa: PLC0415
@@ -80,5 +80,5 @@ def mutate(
     if hint := advice(sut, outcomes):
         say(hint)
     say(tally(outcomes.values()))
-    is_complete = all(outcome.state != State.NOT_TRIED for outcome in outcomes.values())
+    is_complete = all(outcome.state != MutantState.NOT_TRIED for outcome in outcomes.values())
     return VERDICT_CODES["valid" if is_complete else "unknown"]

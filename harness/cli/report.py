@@ -25,7 +25,7 @@ def report(
     open_report: OpenOption = False,
 ) -> int:
     """Regenerate the HTML report of a run or campaign, and print its path."""
-    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
+    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
     from harness.report import run_report  # noqa: PLC0415
 
     found = open_store(store).find(folder)

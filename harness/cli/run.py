@@ -13,18 +13,19 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.campaigns.campaign import Overrides, Planned, baselines, load, plan
-from harness.campaigns.conclusion import verdict_of
-from harness.campaigns.display import COLOURS, CampaignProgress, show_results, show_table
-from harness.campaigns.fault_table import fault_table, matrix_tables
-from harness.campaigns.gate import LIMITS, Judgement
-from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import Figures, by_workload
-from harness.campaigns.known_failures import first_of_each_kind, of_systems, remember, tries
-from harness.campaigns.markdown_summary import bite_text, relocated
-from harness.campaigns.runner import CampaignRunner, State
-from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
-from harness.campaigns.workload_totals import workload_lines
+from harness.campaigns.criteria.conclusion import verdict_of
+from harness.campaigns.criteria.pass_criteria import LIMITS, Judgement
+from harness.campaigns.defining.campaign import Overrides, Planned, baselines, load, plan
+from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, remember, tries
+from harness.campaigns.failures.shrink_failures import CAMPAIGN_S, Minimized, minimized
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.display import COLOURS, CampaignProgress, show_results, show_table
+from harness.campaigns.output.fault_table import fault_table, matrix_tables
+from harness.campaigns.output.html_report import campaign_report
+from harness.campaigns.output.markdown_summary import effects_text, relocated
+from harness.campaigns.results.journal_entry import Figures, by_workload
+from harness.campaigns.results.workload_totals import workload_lines
+from harness.campaigns.runner import CampaignRunner
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
@@ -61,8 +62,8 @@ from harness.planning.plan import checked, is_valid
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.store import utc_now, write_atomic
-from nemeses.phrases import count
 from splitbrain_io.console import is_verbose
+from splitbrain_io.english import count
 from splitbrain_io.errors import check_output
 
 
@@ -244,7 +245,7 @@ def _say_details(state: State, judgement: Judgement) -> None:
     total = state.figures
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
     if total.bite:
-        say(f"faults that took effect: {bite_text(total)}")
+        say(f"faults that took effect: {effects_text(total)}")
     if len(state.trend) > 1:
         last = state.trend[-2]
         say(f"last time ({last.started}): {last.verdicts}; {100 * last.ok_fraction:.1f} % ok")

@@ -29,7 +29,7 @@ def schema(
     ] = "campaign",
 ) -> int:
     """Print the schema of one kind of file."""
-    from harness.campaigns.schema import campaign_schema, schedule_schema  # noqa: PLC0415 (slow to import)
+    from harness.campaigns.defining.schema import campaign_schema, schedule_schema  # noqa: PLC0415 (slow to import)
 
     if kind not in KINDS:
         raise UsageError(f"schema: unknown kind of file {kind!r}{nearest(kind, KINDS)}")

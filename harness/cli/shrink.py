@@ -12,9 +12,9 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.cluster_pool import clusters_for
+from harness.campaigns.executing.cluster_pool import clusters_for
+from harness.campaigns.output.time_left import left_text
 from harness.campaigns.runner import read_journal
-from harness.campaigns.time_left import left_text
 from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, status_line
 from harness.cli.gate_versions import with_gate_versions
@@ -35,8 +35,8 @@ from harness.shrinking.search import shrink as make_small
 from harness.storage.shrunk import FOLDER, Shrunk
 from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import short_path
-from nemeses.phrases import count
 from splitbrain_io.console import is_verbose
+from splitbrain_io.english import count
 
 ROOM = Room(lines=10)
 REAL_MINUTES = 5.0

@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import msgspec
 import typer
 
-from harness.campaigns.single_run import plan_of
+from harness.campaigns.calibration.single_run import plan_of
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.common import (
     DEFAULT_STORE,

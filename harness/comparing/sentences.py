@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from harness.comparing.comparison import Answer, Comparison
 from harness.comparing.metrics import METRICS
-from nemeses.phrases import count, listing
+from splitbrain_io.english import count, listing
 
 
 def headline(found: Comparison) -> str:

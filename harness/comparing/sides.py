@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.failure_rate import without_repeats
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.results.failure_rate import without_repeats
+from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_journal, read_state
 from harness.comparing.metrics import COSTS
 from harness.errors import UsageError, nearest

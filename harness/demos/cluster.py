@@ -15,11 +15,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.campaign import Campaign, Group, Overrides, load, plan, ready
-from harness.campaigns.display import CampaignProgress, run_line, show_table, surprising
-from harness.campaigns.fault_table import fault_table
-from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.defining.campaign import Campaign, Group, Overrides, load, plan, ready
+from harness.campaigns.output.display import CampaignProgress, run_line, show_table, surprising
+from harness.campaigns.output.fault_table import fault_table
+from harness.campaigns.output.html_report import campaign_report
+from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.cli.common import STYLES, console, open_store, say, say_error
 from harness.cli.replay import describe

@@ -14,8 +14,8 @@ from harness.diagnosis.references import Reference, References
 from harness.storage.experiments import EXPERIMENTS_FILE, Experiments, Replay
 from harness.storage.shrunk import SHRUNK_FILE
 from nemeses.family import HONESTY
-from nemeses.phrases import were
 from nemeses.types import upgrade
+from splitbrain_io.english import were
 
 FLOOD_PER_REQUEST, FLOOD_PER_NODE_S = 200, 1000
 """A flood exceeds both: heartbeats alone are many per request in a quiet run, and a busy run has many per second."""

@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 
 import checkers.requests
-import nemeses.phrases
 from checkers.history import Op
 from checkers.result import Anomaly
+from splitbrain_io import english
 
 SECOND = 1_000_000_000
 QUOTE_MAX, DEED_MAX = 400, 160
@@ -22,7 +22,7 @@ CODE = re.compile(r"(?<![\w`])`([^`\s](?:[^`\n]{0,200}[^`\s])?)`(?!`)")
 MICROSECONDS = re.compile(r"(?<=\d\.\d{3})\d{3}(?= s\b)")
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
-count, listing, duration = nemeses.phrases.count, nemeses.phrases.listing, nemeses.phrases.duration
+count, listing, duration = english.count, english.listing, english.duration
 
 _OUTCOMES = {
     "ok": "ok",

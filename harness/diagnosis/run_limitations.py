@@ -14,8 +14,8 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.run_summary import starvation, warned
 from harness.diagnosis.verdict_summary import reservations
 from harness.limitations import Kind, Limitation
-from nemeses.phrases import were
 from nemeses.types.clock import ASKED_CLOCKS, CLOCKS, WALL
+from splitbrain_io.english import were
 
 
 def of_pass(case: Case, faults: Sequence[Fault]) -> list[Limitation]:

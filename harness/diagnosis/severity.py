@@ -33,12 +33,15 @@ def is_late(sign: str, results: Sequence[Result] = ()) -> bool:
     return declared.of_signature(sign, results).severity is Severity.LIVENESS
 
 
-def timing_signs(results: Sequence[Result]) -> list[str]:
+def timing_signatures(results: Sequence[Result]) -> list[str]:
     """Return the signatures of those anomalies that a slow machine can cause."""
     found = worst_first(results)
     return sorted({f"{r.checker}:{a.type}" for r, a in found if declared.anomaly_type(r, a.type).is_timing})
 
 
-def signs(results: Sequence[Result]) -> list[str]:
+def signatures(results: Sequence[Result]) -> list[str]:
     """Return the distinct ``checker:anomaly`` signatures of an invalid run, most severe first."""
     return list(dict.fromkeys(f"{result.checker}:{a.type}" for result, a in worst_first(results)))
+
+
+signs, timing_signs = signatures, timing_signatures  # released names

@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-from nemeses.phrases import Phrase, listing, mapping, were
+from nemeses.phrases import Phrase, mapping
 from nemeses.steps import Step
+from splitbrain_io.english import listing, were
 
 CRASHES = ("kill", "power-loss")
 PARTITIONS = ("cut", "cut-one-way")

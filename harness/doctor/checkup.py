@@ -16,21 +16,21 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checkers import history
-from harness.campaigns.campaign import Planned
-from harness.campaigns.jobs import Failure, Job, attempt, results
-from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import SideBySide, most_clusters
-from harness.campaigns.worker_pool import LocalPool
+from harness.campaigns.defining.campaign import Planned
+from harness.campaigns.executing.cluster_concurrency import SideBySide, most_clusters
+from harness.campaigns.executing.jobs import Job, JobError, attempt, results
+from harness.campaigns.executing.worker_pool import LocalPool
+from harness.campaigns.results.journal_entry import Entry
 from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
-from harness.gating.floor import Floor
-from harness.gating.real.subject import Subject
-from harness.hunting import examination
-from harness.hunting.examination import Examination, Mistake, Severity, examine, with_advice
-from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.space import SearchSpace, search_space, tried
-from harness.hunting.trials import trial_of
+from harness.gating.real.versions.subject import Subject
+from harness.gating.results.minimum_work import Floor
+from harness.hunting.preparing import setup_mistakes
+from harness.hunting.preparing.preparation import Prepared, prepare
+from harness.hunting.preparing.setup_mistakes import Examination, Mistake, Severity, examine, with_advice
+from harness.hunting.preparing.workload_trials import trial_of
+from harness.hunting.search_space.space import SearchSpace, search_space, tried
 from harness.limitations import Effect, Kind
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.members.start_failures import advice_for, error_lines
@@ -52,15 +52,15 @@ GAP_S = 0.5
 LOG_LINES, LOG_COLUMNS = 6, 240
 TRACEBACK_FILE = "traceback.txt"
 LIMITS = "runs are short, so make the limits for snapshots, log segments and compaction small, or none reaches them"
-STARTS = (examination.START, examination.RESTART)
+STARTS = (setup_mistakes.START, setup_mistakes.RESTART)
 FINE = {
-    examination.DATA: "the nodes keep their data in their own directories",
-    examination.HOOKS: "`leads` names the leader",
-    examination.OUTCOMES: "the client does not hide a lost connection",
-    examination.RESTART: "the nodes start again after a crash",
+    setup_mistakes.DATA: "the nodes keep their data in their own directories",
+    setup_mistakes.HOOKS: "`leads` names the leader",
+    setup_mistakes.OUTCOMES: "the client does not hide a lost connection",
+    setup_mistakes.RESTART: "the nodes start again after a crash",
 }
 
-Result = Entry | Failure
+Result = Entry | JobError
 
 
 @dataclass
@@ -145,8 +145,8 @@ class Checkup:
     def _add_examination(self, found: Examination) -> None:
         served = sum(op.type == "ok" for op in found.history)
         fine = FINE | {
-            examination.START: f"a cluster of {found.nodes} started in {found.start_s:.1f} s",
-            examination.REQUESTS: f"{served} requests of {found.workload} succeeded",
+            setup_mistakes.START: f"a cluster of {found.nodes} started in {found.start_s:.1f} s",
+            setup_mistakes.REQUESTS: f"{served} requests of {found.workload} succeeded",
         }
         if self.subject.spec.env == "docker":  # it may have built its images
             self._until += found.start_s
@@ -168,7 +168,7 @@ class Checkup:
             history.write(directory / "history.jsonl", found.history)
         where = f"logs and history: {short_path(directory)}"
         has_served = mistake.part not in STARTS and any(op.type == "ok" for op in found.history)
-        if has_served or mistake.part == examination.DATA or advice_for(mistake.text):
+        if has_served or mistake.part == setup_mistakes.DATA or advice_for(mistake.text):
             return [where]
         return [*_logged_errors(found.logs, mistake.text), where]
 
@@ -292,7 +292,7 @@ class Checkup:
         at_once = min(self._clusters, CLUSTERS_MAX, len(specs))
         crowded = {}
         for name, result in self._ended(specs, at_once):
-            if isinstance(result, Failure) and result.at_start and at_once > 1:
+            if isinstance(result, JobError) and result.at_start and at_once > 1:
                 crowded[name] = result
             else:
                 yield name, result
@@ -331,7 +331,7 @@ class Checkup:
                     raise self._own_error(job, result)
                 yield names[job.name], result
 
-    def _own_error(self, job: Job, failure: Failure) -> HarnessError:
+    def _own_error(self, job: Job, failure: JobError) -> HarnessError:
         path = Path(job.folder, TRACEBACK_FILE)
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomic(path, failure.traceback)
@@ -371,6 +371,6 @@ def _logged_errors(logs: Mapping[str, bytes], said: str) -> list[str]:
 
 def _against_workload(result: Result) -> str:
     """Return why a run without faults was not valid; "" if it was."""
-    if isinstance(result, Failure):
+    if isinstance(result, JobError):
         return with_advice(result.message)
     return "" if result.verdict == "valid" else result.why

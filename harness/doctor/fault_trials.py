@@ -6,21 +6,20 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from harness.campaigns.jobs import Failure
-from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import is_doubtful
+from harness.campaigns.executing.cluster_concurrency import is_doubtful
+from harness.campaigns.executing.jobs import JobError
+from harness.campaigns.results.journal_entry import Entry
 from harness.doctor.rows import Row, Status
-from harness.gating.real.runs import plain_run
-from harness.hunting import first_pass
-from harness.hunting.examination import flag_to_skip, with_advice
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.real_state import PassRun
-from harness.hunting.risky_faults import AT_START
-from harness.hunting.service_runs import service_run
-from harness.hunting.space import SearchSpace, runnable
+from harness.gating.real.executing.runs import plain_run
+from harness.hunting.preparing.setup_mistakes import flag_to_skip, with_advice
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.real import first_pass
+from harness.hunting.recipes.real.service_runs import service_run
+from harness.hunting.recipes.real_state import PassRun
+from harness.hunting.search_space.space import AT_START, SearchSpace, runnable
 from harness.planning.spec import RunSpec
-from nemeses.phrases import listing
 from nemeses.types import upgrade
+from splitbrain_io.english import listing
 
 PART = "faults"
 CRASHES = ("kill", "restart")
@@ -78,7 +77,9 @@ def _run(space: SearchSpace, name: str, workload: str, seed: int) -> RunSpec:
     return replace(spec, faults=[fault], time_limit=(fault.end_ms + first_pass.CALM_MS) / 1000)
 
 
-def rows(space: SearchSpace, specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | Failure]) -> list[Row]:
+def rows(
+    space: SearchSpace, specs: Mapping[str, RunSpec], ended: Mapping[str, Entry | JobError]
+) -> list[Row]:
     """Return what the runs that have ended show about their faults. A failure of the system is a warning."""
     working: list[str] = []
     failed: dict[str, Entry] = {}
@@ -97,9 +98,9 @@ def rows(space: SearchSpace, specs: Mapping[str, RunSpec], ended: Mapping[str, E
     return found + others
 
 
-def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | Failure) -> Row | None:
+def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | JobError) -> Row | None:
     """Say what has kept a run from testing the system under its fault; None if nothing has."""
-    if isinstance(result, Failure):
+    if isinstance(result, JobError):
         if result.at_start and family in AT_START:
             remedy = f"correct that, or leave it out with {flag_to_skip(space, [family])}"
             text = f"the nodes do not start with this fault enabled: {result.message}; {remedy}"

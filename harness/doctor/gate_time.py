@@ -7,15 +7,15 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from harness.doctor.rows import Row, Status
-from harness.gating.floor import Floor
-from harness.gating.real import costs
+from harness.gating.real.asking import costs
+from harness.gating.real.executing.runs import PAIR
 from harness.gating.real.questions import COSTS_SHARE
-from harness.gating.real.runs import PAIR
-from harness.hunting import first_pass
-from harness.hunting.service_runs import grouped, service_run
-from harness.hunting.space import SearchSpace
+from harness.gating.results.minimum_work import Floor
+from harness.hunting.recipes.real import first_pass
+from harness.hunting.recipes.real.service_runs import grouped, service_run
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
-from nemeses.phrases import count
+from splitbrain_io.english import count
 
 Timed = tuple[RunSpec, float]
 """a run, and the seconds that it took"""

@@ -12,8 +12,8 @@ from harness.live import remedies
 from harness.live.containers.engine import Engine
 from harness.live.faults import faketime
 from harness.live.third_party import points
-from harness.running.resource_use import cores, free_memory_mb
-from nemeses.phrases import listing
+from harness.running.recording.resource_use import cores, free_memory_mb
+from splitbrain_io.english import listing
 from splitbrain_io.platforms import is_linux
 
 

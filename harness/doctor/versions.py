@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.campaigns.side_by_side import most_clusters
-from harness.gating.real.attribution import Attribution
+from harness.campaigns.executing.cluster_concurrency import most_clusters
+from harness.gating.real.asking.first_runs import FirstRuns
 from harness.gating.real.bench import Bench
-from harness.gating.real.changed_files import ChangedFiles
-from harness.gating.real.first_runs import FirstRuns
-from harness.gating.real.runs import PAIR, Runs, Workers
-from harness.gating.real.subject import Choices, Subject
-from harness.gating.real.two_versions import TwoVersions
+from harness.gating.real.executing.runs import PAIR, Runs, Workers
+from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.two_versions import TwoVersions
 from harness.gating.scope import scope_of
-from harness.hunting.preparation import Prepared
+from harness.gating.versions.changed_files import ChangedFiles
+from harness.hunting.preparing.preparation import Prepared
 from harness.planning.spec import RunSpec
 
 

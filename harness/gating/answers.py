@@ -14,8 +14,8 @@ from typing import Literal
 import msgspec
 
 from checkers.result import Verdict
-from harness.campaigns.dask_copies import Copies, CopyPool
-from harness.campaigns.worker_pool import LocalPool
+from harness.campaigns.dask.project_copies import Copies, CopyPool
+from harness.campaigns.executing.worker_pool import LocalPool
 from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -56,7 +56,7 @@ class Inquiry:
         return self.until - time.monotonic()
 
 
-class Place(msgspec.Struct, frozen=True):
+class SourceRange(msgspec.Struct, frozen=True):
     """Lines of a file in the working tree."""
 
     file: str
@@ -91,7 +91,7 @@ class Finding(msgspec.Struct, kw_only=True):
     related_keys: list[str] = []
     """those of the other slowdowns or anomalies that it reports, each of which needs its own line"""
     details: list[str] = []
-    places: list[Place] = []
+    places: list[SourceRange] = []
     run: str = ""
     """the directory of a run that shows it, with a report"""
     steps: str = ""
@@ -162,18 +162,18 @@ class Answer(msgspec.Struct, kw_only=True):
         return "unknown" if self.lacking(Effect.INCONCLUSIVE) else "valid"
 
 
-def joined(places: Iterable[Place]) -> list[Place]:
+def joined(places: Iterable[SourceRange]) -> list[SourceRange]:
     """Merge each place with the one before it, if their lines touch."""
-    found: list[Place] = []
+    found: list[SourceRange] = []
     for place in places:
         if found and found[-1].file == place.file and found[-1].first <= place.first <= found[-1].last + 1:
-            found[-1] = Place(place.file, found[-1].first, max(found[-1].last, place.last))
+            found[-1] = SourceRange(place.file, found[-1].first, max(found[-1].last, place.last))
         else:
             found.append(place)
     return found
 
 
-def numbered_lines(places: Sequence[Place]) -> str:
+def numbered_lines(places: Sequence[SourceRange]) -> str:
     """Return the code at these places, whose paths are still absolute."""
     lines = []
     for place in places:
@@ -197,6 +197,6 @@ def one_per_cause(findings: Sequence[Finding]) -> list[Finding]:
         first = max(some, key=gravity)
         keys = [one.key for one in some if first.key and one.key and gravity(one) == gravity(first)]
         related = [key for key in dict.fromkeys([*first.related_keys, *keys]) if key != first.key]
-        anomalies = list(dict.fromkeys(sign for one in (first, *some) for sign in one.anomalies))
+        anomalies = list(dict.fromkeys(signature for one in (first, *some) for signature in one.anomalies))
         merged.append(msgspec.structs.replace(first, related_keys=related, anomalies=anomalies))
     return merged

@@ -21,7 +21,7 @@ from harness.comparing.significance import fisher
 from harness.diagnosis.identity import Identity
 from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
-from nemeses.phrases import count, listing
+from splitbrain_io.english import count, listing
 
 BASE, CHANGE, MIXED = "base", "change", "mixed"
 ALONE, UPGRADING = (BASE, CHANGE), (BASE, CHANGE, MIXED)
@@ -50,7 +50,7 @@ Origin = Literal["new", "mixed", "old", "starved", "undecided"]
 
 
 @dataclass(frozen=True)
-class Outcome:
+class ObservedRun:
     """What a run has shown. ``spec`` repeats it with the same schedule."""
 
     spec: RunSpec
@@ -75,9 +75,11 @@ class Outcome:
         """Whether it is known to have failed or not, so that it counts in a comparison."""
         return self.is_checked or not self.unknown
 
-    def failure(self, sign: str) -> Identity:
+    def failure(self, signature: str) -> Identity:
         """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
-        return Identity(sign, crash=next((one.crash for one in self.failures if sign in one.signs), ""))
+        return Identity(
+            signature, crash=next((one.crash for one in self.failures if signature in one.signs), "")
+        )
 
     def has(self, failure: Identity) -> bool:
         """Return whether it had this failure. A crash for another reason is another failure."""
@@ -85,11 +87,11 @@ class Outcome:
         return any(failure.matches(one) for one in own if one.crash or not failure.crash)
 
 
-Round = Mapping[str, Outcome]
+Round = Mapping[str, ObservedRun]
 """one run of each arm"""
 
 
-class Limits(NamedTuple):
+class RoundLimits(NamedTuple):
     """How many rounds the schedule of a failed run gets."""
 
     if_known: int
@@ -100,7 +102,7 @@ class Limits(NamedTuple):
 
 
 @dataclass
-class Tally:
+class RoundTally:
     rounds: int = 0
     failed: Counter[str] = field(default_factory=Counter)
 
@@ -124,15 +126,15 @@ class Tally:
 
 
 @dataclass(eq=False)
-class Case:
+class FailureCase:
     """All failures with one anomaly and crash reason, and how often each arm had it in their repetitions."""
 
     failure: Identity
     arms: Sequence[str]
-    shown: dict[str, Outcome] = field(default_factory=dict)
+    shown: dict[str, ObservedRun] = field(default_factory=dict)
     """for each arm, its latest run with the failure"""
-    total: Tally = field(default_factory=Tally)
-    schedules: list[Tally] = field(default_factory=list)
+    total: RoundTally = field(default_factory=RoundTally)
+    schedules: list[RoundTally] = field(default_factory=list)
     """the part of ``total`` that each failed run has led to, so that an old failure does not dilute a new one"""
     is_starved: bool = True
     """whether a lack of CPU may explain each of those runs"""
@@ -140,7 +142,7 @@ class Case:
     """whether the change is known to cause it, alone or in an upgrade"""
 
     @property
-    def run(self) -> Outcome:
+    def run(self) -> ObservedRun:
         return self.shown[self.arms[-1]]
 
     def see(self, runs: Round) -> list[str]:
@@ -149,7 +151,7 @@ class Case:
         self.shown |= failed
         return list(failed)
 
-    def count(self, runs: Round, schedule: Tally) -> None:
+    def count(self, runs: Round, schedule: RoundTally) -> None:
         """Count a round of one of the ``schedules``, unless it is open whether one of its runs has failed."""
         failed = self.see(runs)
         if not all(run.counts for run in runs.values()):
@@ -184,24 +186,24 @@ class Case:
 class Experiment(ABC):
     """The origins of one system's failures. Checked-in lines say that the base has those named in ``accepted``."""
 
-    limits: Limits
+    limits: RoundLimits
     is_exact = False
     """whether a run that has failed is certain to fail again, so that it is new if the base never fails"""
 
     def __init__(self, accepted: Collection[str] = ()) -> None:
         self._accepted = accepted
-        self._cases: dict[tuple[str, Sequence[str]], Case] = {}
-        self._of_base: list[Outcome] = []
+        self._cases: dict[tuple[str, Sequence[str]], FailureCase] = {}
+        self._of_base: list[ObservedRun] = []
 
     @abstractmethod
-    def repeat(self, run: Outcome, arms: Sequence[str], done: int) -> Sequence[Round]:
+    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute one or more rounds after the first ``done``; none if the time is up."""
 
     def is_suspect(self) -> bool:
         """Return whether the run under examination may have another cause than the base's failures elsewhere."""
         return False
 
-    def saw_on_base(self, run: Outcome) -> None:
+    def saw_on_base(self, run: ObservedRun) -> None:
         if run.anomalies:
             self._of_base.append(run)
 
@@ -209,24 +211,24 @@ class Experiment(ABC):
         """Return whether any run of the base had this failure, under whichever schedule."""
         return any(run.has(failure) for run in self._of_base)
 
-    def is_accepted(self, case: Case) -> bool:
+    def is_accepted(self, case: FailureCase) -> bool:
         return case.failure.name in self._accepted
 
     def examine(
-        self, run: Outcome, arms: Sequence[str] = ALONE, same: Mapping[str, Outcome] = {}
-    ) -> list[Case]:
+        self, run: ObservedRun, arms: Sequence[str] = ALONE, same: Mapping[str, ObservedRun] = {}
+    ) -> list[FailureCase]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up.
 
         ``same`` has exactly this run in the other arms. What the base fails there needs no repetition.
         """
-        failures = [run.failure(sign) for sign in run.anomalies]
+        failures = [run.failure(signature) for signature in run.anomalies]
         main = [self._case(one, run, arms) for one in failures if one.sign not in run.side_effects]
-        side_effects = [self._case(Identity(sign), run, arms) for sign in run.side_effects]
+        side_effects = [self._case(Identity(signature), run, arms) for signature in run.side_effects]
         # The reason of a crash may vary from run to run, so its anomaly is also counted without it.
         crashes = [self._case(Identity(case.failure.sign), run, arms) for case in main if case.failure.crash]
         cases = list(dict.fromkeys([*main, *side_effects, *crashes]))
         self._see_base([same])
-        repeated = {case: Tally() for case in cases if BASE not in case.see(same)}
+        repeated = {case: RoundTally() for case in cases if BASE not in case.see(same)}
         done = 0
         while not any(case.is_new for case in cases):
             needs = (self._rounds_for(case, tally, is_main=case in main) for case, tally in repeated.items())
@@ -249,13 +251,15 @@ class Experiment(ABC):
         recurring = [case for case in self._unexplained(main, side_effects) if case.total.failed]
         return [case for case in cases if case in main or case in recurring or case.looks_new]
 
-    def _unexplained(self, main: Sequence[Case], side_effects: Sequence[Case]) -> list[Case]:
+    def _unexplained(
+        self, main: Sequence[FailureCase], side_effects: Sequence[FailureCase]
+    ) -> list[FailureCase]:
         """Return the side effects that the base lacks, although it has the failures that would explain them."""
         is_old = all(self.base_has(case.failure) and case.schedules for case in main)
         return [case for case in side_effects if is_old and not self.base_has(case.failure)]
 
-    def _case(self, failure: Identity, run: Outcome, arms: Sequence[str]) -> Case:
-        case = self._cases.setdefault((failure.name, arms), Case(failure, arms))
+    def _case(self, failure: Identity, run: ObservedRun, arms: Sequence[str]) -> FailureCase:
+        case = self._cases.setdefault((failure.name, arms), FailureCase(failure, arms))
         case.shown.setdefault(arms[-1], run)
         case.is_starved &= run.is_doubtful
         return case
@@ -265,7 +269,7 @@ class Experiment(ABC):
             if BASE in runs:
                 self.saw_on_base(runs[BASE])
 
-    def _rounds_for(self, case: Case, schedule: Tally, *, is_main: bool) -> int:
+    def _rounds_for(self, case: FailureCase, schedule: RoundTally, *, is_main: bool) -> int:
         """Return how many rounds a schedule needs for one of its failures, given those that it has had."""
         limits, arm = self.limits, case.arms[-1]
         if case.looks_new and schedule.may_lean(arm):
@@ -281,13 +285,13 @@ class Experiment(ABC):
             return limits.if_unknown if schedule.failed[arm] > schedule.failed[BASE] else limits.if_known
         return ROUNDS_TO_CLEAR if case.is_starved else limits.if_unknown
 
-    def _change_fails_alone(self, case: Case) -> bool:
+    def _change_fails_alone(self, case: FailureCase) -> bool:
         """Return whether a new failure needs no node of the base."""
         if case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING):
             return True
         return CHANGE in case.shown and not self.base_has(case.failure)
 
-    def origin(self, case: Case) -> Origin:
+    def origin(self, case: FailureCase) -> Origin:
         """Return a case's origin by all runs so far."""
         if case.is_new:
             return "new" if self._change_fails_alone(case) else "mixed"

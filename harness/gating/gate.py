@@ -15,24 +15,14 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.dask_copies import Copies
-from harness.campaigns.time_left import left_text
+from harness.campaigns.dask.project_copies import Copies
+from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
-from harness.gating import (
-    acceptance,
-    base_checks,
-    cases,
-    correctness,
-    deployment,
-    isolation,
-    performance,
-    skipped,
-    surroundings,
-    untested,
-)
 from harness.gating.answers import Answer, Inquiry, numbered_lines, one_per_cause
-from harness.gating.change import HOST, Change, is_ours
-from harness.gating.decision import (
+from harness.gating.real.questions import RealQuestions
+from harness.gating.real.versions.subject import Subject
+from harness.gating.results import skipped
+from harness.gating.results.decision import (
     CHECKED,
     CORRECT,
     DEPLOYABLE,
@@ -43,14 +33,18 @@ from harness.gating.decision import (
     Section,
     agree_on_budget,
 )
-from harness.gating.edits import Edit
-from harness.gating.floor import FIRST_TURN_SHARE, Floor
-from harness.gating.mutation import selection
-from harness.gating.mutation.advice import has_invariants
-from harness.gating.reach import Compared, Reach, differing_runs
-from harness.gating.real.questions import RealQuestions
-from harness.gating.real.subject import Subject
-from harness.gating.shipment import Remote
+from harness.gating.results.minimum_work import FIRST_TURN_SHARE, Floor
+from harness.gating.simulated.costs import performance
+from harness.gating.simulated.coverage import cases, guiding_values, untested
+from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
+from harness.gating.simulated.failures import base_checks, correctness
+from harness.gating.simulated.mutation import selection
+from harness.gating.simulated.mutation.advice import has_invariants
+from harness.gating.simulated.upgrades import deployment
+from harness.gating.versions import acceptance, isolation
+from harness.gating.versions.change import HOST, Change, is_ours
+from harness.gating.versions.dask_versions import Remote
+from harness.gating.versions.edits import Edit
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -124,7 +118,7 @@ def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
 
 
 @dataclass
-class Gate:
+class ChangeGate:
     """Asks the questions. ``floor`` has the budget for each protocol, and ``directory`` receives the runs."""
 
     change: Change
@@ -230,7 +224,7 @@ class Gate:
         files = self.change.files_of(versions.source_of(protocol.spec))
         with seldom_collecting():  # syntax trees have many objects, and no cycles
             of_nodes = selection.of_nodes(protocol.spec, protocol.edits)
-            sites = surroundings.sites(self.change, of_nodes, files & selection.node_files(protocol.spec))
+            sites = guiding_values.sites(self.change, of_nodes, files & selection.node_files(protocol.spec))
             wanted = cases.of_change(self.change, of_nodes)
         self._risky |= dict.fromkeys(of_nodes)
         checks = self._checks_of(protocol)

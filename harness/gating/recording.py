@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.gating.real.builds import Build, Order
-from harness.gating.real.changed_files import ChangedFiles
-from harness.gating.scope import Scope
+from harness.gating.scope import GateScope
+from harness.gating.versions.builds import Build, Order
+from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.third_party.versions import Version
 from harness.planning import versions
 from harness.storage.gate_sources import File, Recipe, Sources, write_sources
@@ -19,7 +19,7 @@ from splitbrain_loader.names import ROOT
 
 
 @contextmanager
-def recorded(scope: Scope, outputs: Collection[Path], gate: Path) -> Iterator[None]:
+def recorded(scope: GateScope, outputs: Collection[Path], gate: Path) -> Iterator[None]:
     """Record the versions before the block's runs, and again when those have shown what nodes import."""
     if not (scope.commit and scope.names) or scope.change.root == ROOT:  # Splitbrain cannot replace itself
         yield
@@ -34,7 +34,7 @@ def recorded(scope: Scope, outputs: Collection[Path], gate: Path) -> Iterator[No
         write_sources(gate, sources)
 
 
-def _sources(scope: Scope, files: ChangedFiles, gate: Path) -> Sources:
+def _sources(scope: GateScope, files: ChangedFiles, gate: Path) -> Sources:
     root = scope.change.root
     private = files.private()
     differing = [*files.changed, *files.skipped]

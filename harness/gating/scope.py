@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.gating.change import Change, common_commit
 from harness.gating.gate import Affected, affected
-from harness.gating.real.builds import Build, Order, id_of_image
-from harness.gating.real.changed_files import ChangedFiles
-from harness.gating.real.subject import Choices, Subject
-from harness.gating.real.two_versions import TwoVersions, with_ready_base
+from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.two_versions import TwoVersions, with_ready_base
+from harness.gating.versions.builds import Build, Order, id_of_image
+from harness.gating.versions.change import Change, common_commit
+from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.processes.versions import is_built_in
 from harness.planning import versions
 from harness.planning.spec import RunSpec
@@ -21,7 +21,7 @@ from splitbrain_io.platforms import is_linux
 
 
 @dataclass
-class Scope:
+class GateScope:
     """What a gate asks about. ``commit`` is empty if the base is a directory or an image."""
 
     change: Change
@@ -44,7 +44,7 @@ def scope_of(
     choices: Choices,
     outputs: Collection[Path],
     note: Callable[[str], None],
-) -> Scope:
+) -> GateScope:
     """Compare the systems with ``base``, and build the real ones. ``outputs`` are no sources. Raises UsageError."""
     simulated = [spec for spec in specs if spec.simulated]
     real = [spec for spec in specs if not spec.simulated]
@@ -60,13 +60,13 @@ def scope_of(
         if build is not None:
             raise UsageError(f"gate: --build needs a commit as the base, but {base} is none") from None
         subjects = [with_ready_base(spec, ready, choices) for spec in real]
-        return Scope(Change(root, Path(os.devnull)), subjects=subjects)
+        return GateScope(Change(root, Path(os.devnull)), subjects=subjects)
     commit = common_commit(root, base)
     versions.require_submodules(root, commit)
     tree = versions.tree_of(root, commit)
     renamed = {file: versions.former_file(root, tree, file) for file in map(versions.source_of, simulated)}
     change = Change(root, tree, renamed)
-    scope = Scope(change, commit, list(affected(change, simulated)))
+    scope = GateScope(change, commit, list(affected(change, simulated)))
     hosted = _on_changed_runtime(scope.protocols)
     if real or hosted:
         files = ChangedFiles(change, outputs)

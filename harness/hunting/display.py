@@ -12,20 +12,20 @@ from threading import Event, Thread
 from rich.console import Console
 
 from checkers.labels import label
-from harness.campaigns import caveats
-from harness.campaigns.display import announce
-from harness.campaigns.distinct_failures import distinct
-from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
-from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures
-from harness.campaigns.tally import Tally
-from harness.campaigns.workload_totals import overall, workload_lines
+from harness.campaigns.failures.distinct_failures import distinct
+from harness.campaigns.output.display import announce
+from harness.campaigns.results import caveats
+from harness.campaigns.results.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
+from harness.campaigns.results.journal_entry import BRIEF_MAX, Entry, figures
+from harness.campaigns.results.tally import RunTally
+from harness.campaigns.results.workload_totals import overall, workload_lines
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
-from harness.hunting.space import SearchSpace
+from harness.hunting.search_space.space import SearchSpace
 from harness.limitations import full_lines
-from nemeses.phrases import count
 from splitbrain_io.console import detail
+from splitbrain_io.english import count
 from splitbrain_io.progress import status_line
 
 RENEWED_S = 0.5
@@ -76,7 +76,7 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
 
 def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:
     """Count the long and short runs together, as in ``20 runs: 19 valid, 1 invalid``."""
-    tally = Tally() if short is None else Tally(short.valid, short.invalid, short.unknown)
+    tally = RunTally() if short is None else RunTally(short.valid, short.invalid, short.unknown)
     for entry in entries:
         if entry.group != SHORT:
             tally.add(entry.standing)
@@ -95,7 +95,7 @@ def coverage(reached: Tried) -> str:
 
 def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:
     """Return a line, with the number of runs, for each kind of failure and each checker that could not decide."""
-    failures = Counter({Identity(sign): runs for sign, runs in short.failures.items()})
+    failures = Counter({Identity(signature): runs for signature, runs in short.failures.items()})
     failures.update({one.identity: len(one.runs) for one in distinct(long)})
     both = ShortRuns()
     for entry in long:

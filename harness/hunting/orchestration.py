@@ -13,21 +13,28 @@ import msgspec
 from msgspec.structs import replace
 from rich.console import Console
 
-from harness.campaigns.campaign import Campaign
-from harness.campaigns.gate import Judgement
-from harness.campaigns.hunt_coverage import Tried
-from harness.campaigns.jobs import Place
-from harness.campaigns.known_failures import Failure, first_of_each_kind, of_systems, remember
-from harness.campaigns.limits import Limits
-from harness.campaigns.runner import CampaignRunner, State
-from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, OnProgress, minimized, no_progress
+from harness.campaigns.criteria.pass_criteria import Judgement
+from harness.campaigns.defining.campaign import Campaign
+from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.executing.jobs import WorkerPool
+from harness.campaigns.failures.known_failures import KnownFailure, first_of_each_kind, of_systems, remember
+from harness.campaigns.failures.shrink_failures import (
+    CAMPAIGN_S,
+    Minimized,
+    OnProgress,
+    minimized,
+    no_progress,
+)
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.runner import CampaignRunner
 from harness.errors import UsageError
-from harness.hunting import preparation
-from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.display import HuntProgress
-from harness.hunting.real_scheduler import RealScheduler
-from harness.hunting.scheduler import Bounds, Scheduler
-from harness.hunting.simulated_scheduler import SimulatedScheduler
+from harness.hunting.preparing import preparation
+from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
+from harness.hunting.scheduling.real_scheduler import RealScheduler
+from harness.hunting.scheduling.scheduler import Bounds, Scheduler
+from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store, utc_now
@@ -53,7 +60,7 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     """the faults to which the hunt is limited; empty: all"""
     jobs: int = 1
     """the number of local workers for simulated runs"""
-    place: Place | None = None
+    place: WorkerPool | None = None
     """workers that search instead of the local ones"""
     shrink: bool = True
     failures: Literal["first", "each kind"] = "each kind"
@@ -153,7 +160,9 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     return HuntResult(runner.folder, state, state.tried, scheduler.runs, judgement, failures, interrupted)
 
 
-def open_runner(scheduler: Scheduler, store: Store, known: list[Failure], limits: Limits) -> CampaignRunner:
+def open_runner(
+    scheduler: Scheduler, store: Store, known: list[KnownFailure], limits: Limits
+) -> CampaignRunner:
     """Create the directory of a hunt, and return the runner of the ``known`` failures and the scheduler's runs."""
     campaign = Campaign(name=f"hunt-{scheduler.space.base.name}", limits=limits)
     runner = CampaignRunner(campaign, [], "hunt", store, scheduler.progress, known, scheduler)

@@ -49,8 +49,8 @@ from harness.planning.run_options import REPLY_PATTERN, TRACE_WRITES
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject, fair_damage
 from harness.planning.upgrades import version_names
-from harness.running.caller import client_name, expel, farewell
-from harness.running.membership_changes import Roster
+from harness.running.clients.caller import client_name, expel, farewell
+from harness.running.faults.membership_changes import Roster
 from harness.storage.logs import LOG_FILE, write_times
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED

@@ -17,7 +17,7 @@ from harness.planning.environment import Observer
 from harness.planning.plan import Plan, looked_up, make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.running.nemesis_driver import Triggers
+from harness.running.faults.nemesis_driver import Triggers
 from harness.systems.port import Adapter
 from nemeses.schedule import Schedule
 

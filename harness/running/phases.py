@@ -18,22 +18,22 @@ from harness.planning.run_options import RETRIES, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.planning.unusual_data import READS, UnusualData, unusual_client
-from harness.running import requests
-from harness.running.caller import PAUSE_NS, Caller, Wire
-from harness.running.client_threads import POLL_NS, Interpreter
-from harness.running.driver_calls import DriverCalls
-from harness.running.endings import awaited_write, ending_of
-from harness.running.functions import Functions
-from harness.running.large_values import with_large_values
-from harness.running.leader_routing import LeaderRouting
-from harness.running.nemesis_driver import NemesisDriver, Triggers
-from harness.running.online_checking import Until, Watch
-from harness.running.point_sweep import Sweeping
-from harness.running.point_tally import PointTally
-from harness.running.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
-from harness.running.request_needs import RequestNeeds
-from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
-from harness.running.self_checks.ledger import Ledger
+from harness.running.clients import requests
+from harness.running.clients.caller import PAUSE_NS, Caller, Wire
+from harness.running.clients.client_threads import POLL_NS, Interpreter
+from harness.running.clients.large_values import with_large_values
+from harness.running.clients.leader_routing import LeaderRouting
+from harness.running.clients.request_needs import RequestNeeds
+from harness.running.drivers.driver_calls import DriverCalls
+from harness.running.drivers.functions import Functions
+from harness.running.ending.endings import awaited_write, ending_of
+from harness.running.ending.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
+from harness.running.faults.nemesis_driver import NemesisDriver, Triggers
+from harness.running.faults.point_sweep import Sweeping
+from harness.running.faults.point_tally import PointTally
+from harness.running.recording.ledger import Ledger
+from harness.running.verdict.online_checking import OnlineChecks, Until
+from harness.running.verdict.self_checks import Attempts, Outcomes, raise_on, unhealed
 from nodes.description import Translate
 from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit
@@ -51,7 +51,7 @@ OnProgress = Callable[[int, int, str], None]
 async def take(
     planned: Plan,
     ledger: Ledger,
-    guard: Watch,
+    guard: OnlineChecks,
     triggers: Triggers,
     on_progress: OnProgress | None,
     cluster: Cluster,
@@ -83,7 +83,7 @@ class _Run:
         self,
         planned: Plan,
         ledger: Ledger,
-        guard: Watch,
+        guard: OnlineChecks,
         triggers: Triggers,
         cluster: Cluster,
         needs: RequestNeeds | None,

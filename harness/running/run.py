@@ -39,23 +39,23 @@ from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (pro
 from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
-from harness.running.assumptions import with_durability_assumptions
-from harness.running.checking import Monitors, judge, own_histories, with_other_version
-from harness.running.client_activity import with_client_activity
-from harness.running.client_mistakes import with_type_hint
-from harness.running.dropped_output import dropped_output
-from harness.running.history_recorder import Recorder
-from harness.running.nemesis_driver import Triggers
-from harness.running.online_checking import Watch, online_checkers
-from harness.running.outages import outages_s
-from harness.running.quoted_logs import with_safe_examples
-from harness.running.rejected_cas import with_rejected_cas
-from harness.running.request_needs import RequestNeeds
-from harness.running.resource_use import Meter, Use, mark_of
-from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
-from harness.running.self_checks.ledger import Ledger
-from harness.running.storm_results import storm_results
-from harness.running.unused_versions import unused_versions
+from harness.running.clients.request_needs import RequestNeeds
+from harness.running.faults.nemesis_driver import Triggers
+from harness.running.recording.history_recorder import Recorder
+from harness.running.recording.ledger import Ledger
+from harness.running.recording.resource_use import ResourceMeter, Use, mark_of
+from harness.running.recording.write_outages import outages_s
+from harness.running.verdict.assumptions import with_durability_assumptions
+from harness.running.verdict.checking import Monitors, judge, own_histories, with_other_version
+from harness.running.verdict.client_activity import with_client_activity
+from harness.running.verdict.client_mistakes import with_type_hint
+from harness.running.verdict.dropped_output import dropped_output
+from harness.running.verdict.online_checking import OnlineChecks, online_checkers
+from harness.running.verdict.quoted_logs import with_safe_examples
+from harness.running.verdict.rejected_cas import with_rejected_cas
+from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
+from harness.running.verdict.storm_results import storm_results
+from harness.running.verdict.unused_versions import unused_versions
 from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
@@ -82,7 +82,7 @@ class Outcome(msgspec.Struct):
       fault type, the changes during such a fault or within a second after it.
     - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
       (``lag_without_faults_ms``).
-    - ``failover_s``, ``quorum_recovery_s``: the longest outages (harness/running/outages.py), if there were any.
+    - ``failover_s``, ``quorum_recovery_s``: the longest outages (recording/write_outages.py), if there were any.
     - ``stopped``: with ``stop_on_violation``, the ``op`` and ``checker`` that ended the main phase, or null.
     - ``skipped``: the checkers that did not run, because the system's promises leave them out.
     - ``draws``: the number of draws from each random stream.
@@ -185,13 +185,15 @@ class Recording:
         if not undurable_reads.OPTION.value_in(self._options):
             watching = tuple(name for name in watching if not undurable_reads.applies_to(name))
         judges = online_checkers(watching, self._options, None if spec.simulated else time.perf_counter)
-        self._guard = Watch(self._recorder, judges, threaded=not spec.simulated, sees=planned.workload.sees)
-        self._elections, self._tally = Elections(planned.roles), Tally()
+        self._guard = OnlineChecks(
+            self._recorder, judges, threaded=not spec.simulated, sees=planned.workload.sees
+        )
+        self._elections, self._tally = Elections(planned.roles), EventCounter()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
-        self._meter: Meter | None = None
+        self._meter: ResourceMeter | None = None
         if folder is not None and spec.env not in ("sim", "vm"):  # neither can lack CPU time
-            self._meter = Meter(mark_of(folder), has_containers=spec.env != "process")
+            self._meter = ResourceMeter(mark_of(folder), has_containers=spec.env != "process")
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
 
@@ -295,8 +297,8 @@ class Recording:
             "ok": sum(op.type == "ok" for op in ops),
             "ops": len(ops),
             "anomalies": sorted({a.type for r in results for a in r.anomalies}),
-            "bite": bite_counts(results, "families"),
-            "shapes": bite_counts(results, "shapes"),
+            "bite": effect_counts(results, "families"),
+            "shapes": effect_counts(results, "shapes"),
             "leaders": self._elections.count(),
             "leader_changes": self._elections.changes(),
             "deposed_by": self._elections.deposed_by(ops),
@@ -320,7 +322,9 @@ class Recording:
         return [name for name in usual if name not in planned.checkers]
 
 
-async def _metered(meter: Meter, main: Callable[[Cluster], Awaitable[None]], cluster: Cluster) -> None:
+async def _metered(
+    meter: ResourceMeter, main: Callable[[Cluster], Awaitable[None]], cluster: Cluster
+) -> None:
     """Measure only the phases: building an image or checking a history slows no node down."""
     with meter:
         await main(cluster)
@@ -373,7 +377,7 @@ def write_outcome(outcome: Outcome, seed: int) -> None:
         (outcome.folder / "evidence.json").unlink(missing_ok=True)
 
 
-def bite_counts(results: Sequence[Result], by: str) -> dict[str, Any]:
+def effect_counts(results: Sequence[Result], by: str) -> dict[str, Any]:
     """Return how many faults had an effect, had none, or were never triggered.
 
     The counts are grouped by fault family if ``by`` is "families", or by variant if it is "shapes".

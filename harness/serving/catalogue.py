@@ -14,11 +14,11 @@ from typing import Literal
 
 import msgspec
 
-from harness.campaigns.conclusion import Result, StoredGate
-from harness.campaigns.journal_entry import Entry
-from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.criteria.conclusion import Result, StoredGate
+from harness.campaigns.results.journal_entry import Entry
+from harness.campaigns.results.recurrence import Recurrence
+from harness.campaigns.results.tally import RunTally
 from harness.campaigns.runner import JOURNAL_FILE
-from harness.campaigns.tally import Tally
 from harness.serving.rows import Row, of_entry, of_folder
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, utc_now
 
@@ -68,10 +68,10 @@ class Campaign(msgspec.Struct, frozen=True, kw_only=True):
     under_way: tuple[str, ...]
 
     @property
-    def counts(self) -> Tally:
+    def counts(self) -> RunTally:
         """The runs by verdict. Those that were expected to fail count as valid."""
         verdicts = Counter(row.verdict if row.sound else "valid" for row in self.runs)
-        return Tally(verdicts["valid"], verdicts["invalid"], verdicts["unknown"])
+        return RunTally(verdicts["valid"], verdicts["invalid"], verdicts["unknown"])
 
 
 class View(msgspec.Struct, frozen=True):

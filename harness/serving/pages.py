@@ -12,8 +12,8 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from harness.campaigns.html_report import bars
-from harness.campaigns.tally import LABELS
+from harness.campaigns.output.html_report import bars
+from harness.campaigns.results.tally import LABELS
 from harness.diagnosis import declared, prose
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View

@@ -11,10 +11,10 @@ import msgspec
 import yaml
 
 from checkers.result import Result, Verdict
-from harness.campaigns.journal_entry import BRIEF_MAX, Entry
+from harness.campaigns.results.journal_entry import BRIEF_MAX, Entry
 from harness.diagnosis import declared
 from harness.diagnosis.run_summary import MORE, why
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.storage.json_file import read_json
 from harness.storage.store import RESULTS_FILE, RUN_FILE
 from splitbrain_io import strict_yaml
@@ -65,7 +65,7 @@ def of_entry(entry: Entry, campaign: str, when: str) -> Row:
         nemesis=tuple(entry.nemesis),
         env=entry.env,
         seed=entry.seed,
-        signs=[entry.sign, *entry.anomalies] if entry.verdict == "invalid" else [],
+        signatures=[entry.sign, *entry.anomalies] if entry.verdict == "invalid" else [],
         meaning=entry.meaning,
         why=entry.brief,
     )
@@ -82,7 +82,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
     judged = read_json(folder / RESULTS_FILE, _Judged)
     system = Path(str(spec["bin"])).name if spec.get("bin") else str(spec.get("system", ""))
     faults = spec.get("nemesis") or [fault.get("family") for fault in _mappings(spec.get("faults"))]
-    found = signs(judged.results) if judged is not None and judged.verdict == "invalid" else []
+    found = signatures(judged.results) if judged is not None and judged.verdict == "invalid" else []
     return _row(
         folder=name,
         campaign="",
@@ -95,7 +95,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
         nemesis=tuple(dict.fromkeys(map(str, faults if isinstance(faults, list) else []))),
         env=str(spec.get("env", "")),
         seed=seed if isinstance(seed := spec.get("seed"), int) else 0,
-        signs=found,
+        signatures=found,
         meaning=declared.of_signature(found[0], judged.results).meaning if judged and found else "",
         why=""
         if judged is None
@@ -103,17 +103,17 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
     )
 
 
-def _row(*, signs: list[str], **fields: Any) -> Row:
-    meanings = [declared.of_signature(sign).meaning for sign in signs]
+def _row(*, signatures: list[str], **fields: Any) -> Row:
+    meanings = [declared.of_signature(sign).meaning for sign in signatures]
     parts = (
         *(str(fields[name]) for name in ("folder", "verdict", "system", "workload", "env", "why", "meaning")),
         *fields["nemesis"],
         f"seed {fields['seed']}",
         day(fields["when"]),
-        *signs,
+        *signatures,
         *meanings,
     )
-    return Row(**fields, sign=signs[0] if signs else "", text=" ".join(parts).casefold())
+    return Row(**fields, sign=signatures[0] if signatures else "", text=" ".join(parts).casefold())
 
 
 def day(when: str) -> str:

@@ -18,7 +18,7 @@ from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import is_follow_up, type_name
 from harness.diagnosis.findings import findings
 from harness.diagnosis.nearby_faults import fault_types
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.errors import HarnessError, UsageError
 from harness.planning.plan import make_plan
 from harness.planning.rounds import rounds_of
@@ -67,11 +67,11 @@ def experiment(directory: Path) -> bool:
     if rounds_of(spec) is not None:  # a replay without its steps would lack the requests too
         return False
     case = of_run(run_reader.read(directory))
-    if case.verdict != "invalid" or not signs(case.results):
+    if case.verdict != "invalid" or not signatures(case.results):
         return False
     found = findings(case, [])
     experiments = Experiments(
-        sign=signs(case.results)[0], types=fault_types(found.faults, found.incidents[0])
+        sign=signatures(case.results)[0], types=fault_types(found.faults, found.incidents[0])
     )
     schedule = Schedule.load(directory / SCHEDULE_FILE)
     until = time.process_time() + seconds
@@ -103,7 +103,7 @@ def _replay(spec: RunSpec, schedule: Schedule, kept: list[str], sign: str) -> Re
     planned.schedule = Schedule(faults=[_unless_removed(fault, kept) for fault in planned.schedule.faults])
     recording = Recording(planned, None)
     recording.make(None)
-    shown = signs(recording.results())
+    shown = signatures(recording.results())
     if sign in shown:
         return Replay(kept, spec.seed, "same failure")
     if shown:

@@ -25,7 +25,7 @@ from msgspec.structs import replace
 from checkers.history import Op, read
 from checkers.result import Anomaly
 from harness.diagnosis.identity import Identity, identities
-from harness.diagnosis.severity import signs, timing_signs, worst_first
+from harness.diagnosis.severity import signatures, timing_signatures, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
@@ -85,11 +85,11 @@ def _anomalies(spec: RunSpec, *, needs_files: bool) -> Iterator[tuple[Sequence[s
     """Execute a run, and yield its anomalies and its temporary directory. A short run can do without one."""
     if needs_files or not spec.short_ns:
         with _executed(spec) as (outcome, scratch):
-            yield signs(outcome.results), scratch
+            yield signatures(outcome.results), scratch
         return
     recording = running.Recording(make_plan(spec), None)
     recording.make(None)
-    yield signs(recording.results()), None
+    yield signatures(recording.results()), None
 
 
 def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
@@ -221,7 +221,7 @@ def shrink(
         outcome = Shrunk(sign=sign, tried=search.tried, complete=not search.over)
     if best is None:
         clusters = clusters or Clusters()
-        clusters.timing = timing_signs(recorded_results(folder))
+        clusters.timing = timing_signatures(recorded_results(folder))
         with run_scratch() as kept:
             real = RealSearch(as_played(spec, folder), folder, failure, Path(kept), until)
             real.run(fails, clusters, on_progress, lambda: ends() or real.tried >= tries)

@@ -16,8 +16,8 @@ from harness.planning.random_streams import Streams
 from harness.planning.run_options import BATCH_US, CONFIG, LINK_BYTES_S, WAKE
 from harness.planning.spec import INTERVAL_S, SECOND, RunSpec
 from harness.planning.subject import fair_damage
-from harness.running.caller import expel, farewell
-from harness.running.membership_changes import Roster
+from harness.running.clients.caller import expel, farewell
+from harness.running.faults.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
 from harness.sim import value_profile
 from harness.sim.costs import Costs

@@ -15,13 +15,13 @@ from tempfile import TemporaryDirectory
 from threading import Event
 
 from checkers.history import read
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.errors import UsageError
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
+from harness.running.recording.resource_use import cores
 from harness.running.replay import recorded_plan, recorded_results
-from harness.running.resource_use import cores
 from harness.storage import guest_file
 from harness.storage.guest_file import Branching
 from harness.vm import copies, runs
@@ -37,7 +37,7 @@ def find_turning_point(folder: Path, until: float = math.inf) -> list[Branching]
 
     It ends early at the monotonic time ``until``.
     """
-    record, sign = guest_file.read(folder), next(iter(signs(recorded_results(folder))), None)
+    record, sign = guest_file.read(folder), next(iter(signatures(recorded_results(folder))), None)
     if record is None or sign is None:
         raise UsageError(f"{folder}: only a run that failed with `--env vm` can be branched")
     planned = recorded_plan(folder)
@@ -93,4 +93,4 @@ def _fails(planned: Plan, sign: str, order: Order) -> bool | None:
     """Return whether a run has the failure; None if it has no verdict."""
     with TemporaryDirectory(prefix="splitbrain-branch-") as scratch:
         outcome = runs.execute(planned, Path(scratch), order)
-    return None if outcome.verdict == "unknown" else sign in signs(outcome.results)
+    return None if outcome.verdict == "unknown" else sign in signatures(outcome.results)

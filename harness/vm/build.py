@@ -14,7 +14,7 @@ from pathlib import Path
 
 from harness.errors import UsageError, one_line
 from harness.planning.versions import cache_directory
-from harness.running.resource_use import cores
+from harness.running.recording.resource_use import cores
 from harness.vm import source
 from splitbrain_io.platforms import is_linux
 

@@ -11,7 +11,7 @@ import msgspec
 
 from checkers.result import Result
 from harness.planning.plan import Plan
-from harness.running.resource_use import Use
+from harness.running.recording.resource_use import Use
 from harness.running.run import Outcome, describe, write_outcome
 from harness.storage import guest_file
 from harness.storage.guest_file import GuestRecord

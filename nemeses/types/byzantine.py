@@ -27,9 +27,10 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing, of_nodes, were
+from nemeses.phrases import Phrase, of_nodes
 from nemeses.port import ByzantinePort, CorePort, Lie, NodeState
 from nemeses.targets import resolve
+from splitbrain_io.english import count, listing, were
 
 PPM = 1_000_000
 SPAN_MS_MAX = 60_000

@@ -25,9 +25,10 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, duration, listing, number, of_nodes, were
+from nemeses.phrases import Phrase, number, of_nodes
 from nemeses.port import ClockPort, NodeState, WallClockPort
 from nemeses.targets import resolve
+from splitbrain_io.english import duration, listing, were
 
 MS = 1_000_000
 OFFSET_MS_MAX = 300_000

@@ -22,9 +22,10 @@ from nemeses.family import (
     not_felt,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, duration, listing, mapping, number, of_nodes
+from nemeses.phrases import Phrase, mapping, number, of_nodes
 from nemeses.port import Damage, DamagedFile, DataPort, DiskPort, DiskTrouble, NodeState
 from nemeses.targets import resolve
+from splitbrain_io.english import count, duration, listing
 
 DELAY_US_MAX = 10_000_000
 PPM = 1_000_000

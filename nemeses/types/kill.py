@@ -6,8 +6,9 @@ from typing import Any
 
 from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.family import LIFE, Family, Shape, Words
-from nemeses.phrases import Phrase, listing, were
+from nemeses.phrases import Phrase
 from nemeses.port import ProcessPort
+from splitbrain_io.english import listing, were
 
 NEVER_STARTS = "never-starts"
 

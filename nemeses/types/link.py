@@ -23,9 +23,10 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, Touching, counted, frames, idle, messages, named, on_one_link
-from nemeses.phrases import Phrase, duration, listing, mapping
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import EACH_MAX, LinkRule, NodeState, TrafficPort
 from nemeses.targets import resolve
+from splitbrain_io.english import duration, listing
 
 IDLE = "no message on these links was affected; more clients or a higher rate would produce more messages"
 """the reason that a report gives for a fault without effect"""

@@ -29,9 +29,10 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, counted
-from nemeses.phrases import Phrase, listing, mapping
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import BasePort, Link
 from nemeses.targets import resolve
+from splitbrain_io.english import listing
 
 NAME = "lose-reply"
 CLIENTS = "clients"

@@ -26,9 +26,10 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing
+from nemeses.phrases import Phrase
 from nemeses.port import BasePort
 from nemeses.targets import resolve
+from splitbrain_io.english import count, listing
 
 NAME = "maintenance"
 ALL = "all"

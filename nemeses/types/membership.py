@@ -11,9 +11,10 @@ from msgspec.structs import replace
 from nemeses.draws import Draws
 from nemeses.family import EXECUTION, LIFE, MESSAGES, Effect, Family, Shape, Shrinking, Words, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, mapping, were
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import MembershipPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing, were
 
 PATIENCE_NS = 10_000_000_000
 """A membership change that fails is tried again for the planned length of the fault, but at least for this long"""

@@ -44,9 +44,10 @@ from nemeses.links import (
     on_one_link,
     only_between,
 )
-from nemeses.phrases import Phrase, listing, were
+from nemeses.phrases import Phrase
 from nemeses.port import NetworkPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing, were
 
 Cut: TypeAlias = tuple[Links, dict[str, Any]]
 """(links to cut, details of the cut for the run's record)"""

@@ -10,10 +10,11 @@ from nemeses.crash import shapes
 from nemeses.draws import Draws
 from nemeses.family import EXECUTION, REACHABLE, Effect, Family, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing, of_nodes, unasked, were
+from nemeses.phrases import Phrase, of_nodes, unasked
 from nemeses.port import ProcessPort
 from nemeses.services import services_of
 from nemeses.targets import resolve
+from splitbrain_io.english import count, listing, were
 
 CATCH_UP_NS = 300_000_000
 """packets that a service sends this soon after a pause count as held up by it"""

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.family import LIFE, Family, Words
-from nemeses.phrases import Phrase, listing
+from nemeses.phrases import Phrase
 from nemeses.port import PowerPort
+from splitbrain_io.english import listing
 
 FAMILY = Family(
     "power-loss",

@@ -10,9 +10,10 @@ from nemeses.crash import NEEDS, died, evidence, observed
 from nemeses.draws import Draws
 from nemeses.family import LIFE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, of_nodes, were
+from nemeses.phrases import Phrase, of_nodes
 from nemeses.port import ProcessPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing, were
 
 NAME = "recreate"
 ADDRESS = "address"

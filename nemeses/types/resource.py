@@ -22,9 +22,10 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes, unasked, were
+from nemeses.phrases import Phrase, number, of_nodes, unasked
 from nemeses.port import NodeState, ResourcePort
 from nemeses.targets import resolve
+from splitbrain_io.english import count, duration, listing, were
 
 HEADROOM_KB_MAX = 1 << 30
 NO_LIMIT = 100

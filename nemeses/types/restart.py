@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from nemeses.crash import NEEDS, crashing, observed, rolling
 from nemeses.family import BRIEF, LIFE, Family, Shape, Words
-from nemeses.phrases import Phrase, listing, were
+from nemeses.phrases import Phrase
 from nemeses.port import ProcessPort
+from splitbrain_io.english import listing, were
 
 FAMILY = Family(
     "restart",

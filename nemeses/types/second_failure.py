@@ -14,10 +14,11 @@ from nemeses.crash import NEEDS, died, evidence, observed
 from nemeses.draws import Draws
 from nemeses.family import BETWEEN, LIFE, Effect, Family, Parameter, Shape, Shrinking, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, duration, listing, were
+from nemeses.phrases import Phrase
 from nemeses.port import NodeState, ProcessPort
 from nemeses.services import CONNECT_NS, MS, POLL_NS
 from nemeses.targets import resolve
+from splitbrain_io.english import duration, listing, were
 
 NAME = "second-failure"
 ITSELF = "itself"

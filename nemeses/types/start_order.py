@@ -13,9 +13,10 @@ from nemeses.crash import NEEDS, died, evidence
 from nemeses.draws import Draws
 from nemeses.family import BETWEEN, LIFE, Effect, Family, Shape, Shrinking, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing, mapping, were
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import NodeState, ProcessPort
 from nemeses.targets import Resolved, resolve
+from splitbrain_io.english import count, listing, were
 
 NAME = "start-order"
 

@@ -27,10 +27,11 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, mapping, were
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import ProcessPort
 from nemeses.steps import Step
 from nemeses.targets import resolve
+from splitbrain_io.english import listing, were
 
 MS = 1_000_000
 ANY, REPLY = "any", "reply"

@@ -14,9 +14,10 @@ from nemeses import crash
 from nemeses.draws import Draws, weighted
 from nemeses.family import BRIEF, LIFE, PAIR, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, listing, of_nodes, were
+from nemeses.phrases import Phrase, of_nodes
 from nemeses.port import ProcessPort
 from nemeses.targets import resolve
+from splitbrain_io.english import listing, were
 
 NAME = "upgrade"
 OLD, NEW = "old", "new"

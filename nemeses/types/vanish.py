@@ -10,9 +10,10 @@ from nemeses.crash import NEEDS, died, evidence, observed, restarted
 from nemeses.draws import Draws
 from nemeses.family import LIFE, Effect, Family, Parameter, Shape, Words, each, linger
 from nemeses.fault import Fault
-from nemeses.phrases import Phrase, count, listing, mapping
+from nemeses.phrases import Phrase, mapping
 from nemeses.port import ProcessPort
 from nemeses.targets import resolve
+from splitbrain_io.english import count, listing
 
 NAME = "vanish"
 

@@ -2,8 +2,9 @@
 
 from nemeses.crash import crashing
 from nemeses.family import Shape, Variant
-from nemeses.phrases import Phrase, listing
+from nemeses.phrases import Phrase
 from nemeses.port import ProcessPort
+from splitbrain_io.english import listing
 
 ANNOUNCEMENT_NS = 500_000_000
 """the time between the announcement and the kill, so that the other members hear of it"""

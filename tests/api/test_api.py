@@ -12,8 +12,8 @@ from hypothesis import given, settings
 
 import splitbrain
 from harness.cli.init_templates import PROTOCOL
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.space import search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.search_space.space import search_space
 from harness.live.processes.process import PACKAGES
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec

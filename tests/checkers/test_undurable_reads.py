@@ -5,8 +5,8 @@ import pytest
 from checkers import registry
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
-from harness.running.assumptions import with_durability_assumptions
-from harness.running.self_checks.audit import uncovered
+from harness.running.verdict.assumptions import with_durability_assumptions
+from harness.running.verdict.self_checks import uncovered
 
 CHECKERS = ["linearizability", "list-append", "rw-register"]
 

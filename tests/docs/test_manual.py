@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from harness.cli.app import app_of
-from harness.running.caller import DEFINITE
+from harness.running.clients.caller import DEFINITE
 from nodes import kernel
 from pytest_splitbrain import PACKAGES
 from tests.docs import pages

@@ -12,8 +12,8 @@ from checkers.record import Record
 from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.checking import own_histories
 from harness.running.run import execute
+from harness.running.verdict.checking import own_histories
 from harness.sim.cluster import SimCluster
 from nemeses import registry as nemeses
 from splitbrain_loader import UserFileError

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.campaign import load
+from harness.campaigns.defining.campaign import load
 
 ROOT = Path(__file__).parents[2]
 

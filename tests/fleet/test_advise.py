@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from fleet.advice import Advice, Requirements, advise, campaign
-from harness.campaigns.campaign import Campaign, Overrides, load, plan
+from harness.campaigns.defining.campaign import Campaign, Overrides, load, plan
 from harness.cli.run import check_plan
 from tests.command_line import Call, refused
 

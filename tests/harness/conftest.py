@@ -8,4 +8,6 @@ import pytest
 @pytest.fixture
 def no_code_coverage(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep hunts from measuring code coverage, which costs more than the runs of a small hunt."""
-    monkeypatch.setattr("harness.hunting.simulated_scheduler.MEASURED", 1)  # no batch number leaves 1 over
+    monkeypatch.setattr(
+        "harness.hunting.scheduling.simulated_scheduler.MEASURED", 1
+    )  # no batch number leaves 1 over

@@ -10,12 +10,12 @@ from xml.etree import ElementTree as ET
 import msgspec
 import pytest
 
-from harness.campaigns import caveats
-from harness.campaigns.workload_totals import Scope
+from harness.campaigns.results import caveats
+from harness.campaigns.results.workload_totals import CheckedScope
 from harness.diagnosis import run_limitations
-from harness.gating import reports, summary, terminal
 from harness.gating.answers import Answer
-from harness.gating.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget
+from harness.gating.output import reports, summary, terminal
+from harness.gating.results.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget
 from harness.limitations import MINUTES, MORE_TIME, RULES, Effect, Kind, Limitation
 from splitbrain_loader.names import ROOT
 from tests.harness.campaigns.entries import entry
@@ -164,7 +164,7 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
 
 @pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.NOTHING_TO_CHECK), (3, Kind.NEVER_CHECKED)])
 def test_a_single_node_has_no_convergence_to_check(nodes, kind):
-    run = entry(0, nodes=nodes, scope=Scope(not_checked=["convergence"]))
+    run = entry(0, nodes=nodes, scope=CheckedScope(not_checked=["convergence"]))
     assert [one.kind for one in caveats.limitations([run])] == [kind]
 
 

@@ -11,7 +11,7 @@ import pytest
 from rich.table import Table
 
 from checkers.formats import _plain
-from harness.campaigns import campaign
+from harness.campaigns.defining import campaign
 from nemeses.schedule import MalformedScheduleError, parse_yaml
 from splitbrain_io import strict_yaml
 from splitbrain_io.screen import Screen

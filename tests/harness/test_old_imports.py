@@ -17,8 +17,8 @@ import pytest
 from checkers.declarations import final_violations
 from checkers.linearizability import Linearizability
 from fleet.member import Member
-from harness.campaigns.gate import Gate
-from harness.campaigns.journal_entry import Bite
+from harness.campaigns.criteria.pass_criteria import Gate
+from harness.campaigns.results.journal_entry import Bite
 from nodes.raft.config import RaftConfig
 from nodes.raft.core import Raft
 from nodes.raft.messages import VERSION, Heartbeat

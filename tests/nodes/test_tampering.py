@@ -8,11 +8,11 @@ from typing import Annotated, Literal
 import msgspec
 import pytest
 
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.recipe import Draft, generate
-from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import search_space
+from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.table import RECIPES
+from harness.hunting.search_space.space import search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from nodes.bft.member import Member, statements

@@ -17,21 +17,23 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from benchmarks.earlier import ROOT
-from harness.gating import performance, surroundings, untested
 from harness.gating.answers import Inquiry
-from harness.gating.change import Change
-from harness.gating.cost_trials import WORSE, Trial
-from harness.gating.edits import Edit
-from harness.gating.mutation import selection
-from harness.gating.read_settings import read_settings
-from harness.gating.resources.troubles import BACKLOGS, REPEATED
-from harness.hunting import execute_short_runs, short_recipes
-from harness.hunting.corpus import Corpus
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.preparation import prepare
-from harness.hunting.recipe import Draft, generate
-from harness.hunting.settings import open_settings
-from harness.hunting.space import SearchSpace
+from harness.gating.simulated.costs import performance
+from harness.gating.simulated.costs.cost_trials import WORSE, CostTrial
+from harness.gating.simulated.coverage import guiding_values, untested
+from harness.gating.simulated.failures.read_settings import read_settings
+from harness.gating.simulated.measuring.stress_faults import BACKLOGS, REPEATED
+from harness.gating.simulated.mutation import selection
+from harness.gating.versions.change import Change
+from harness.gating.versions.edits import Edit
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated import table
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.search_space.varied_settings import open_settings
+from harness.hunting.simulating import execute_short_runs
 from harness.planning.random_settings import drawn_settings
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -57,7 +59,7 @@ def failing_seeds(space: SearchSpace, runs: int, base: str | None, only: str = "
     corpus = Corpus()
     for seed in range(1, runs + 1):
         recipe = (
-            generate(short_recipes.RECIPES, Draft(space, Streams(seed), usual_short_run, corpus)).recipe
+            generate(table.RECIPES, Draft(space, Streams(seed), usual_short_run, corpus)).recipe
             if only
             else ""
         )
@@ -80,7 +82,7 @@ def needs_recipe(name: str, spec: RunSpec, base: str) -> bool:
     space = replace(space, focused_settings=tuple(sorted(settings)))
     with probing(untested.statements(changed)) as probes:
         of_nodes = selection.of_nodes(spec, changed)
-        probes.profile(surroundings.sites(Change(ROOT, Path(base)), of_nodes, selection.node_files(spec)))
+        probes.profile(guiding_values.sites(Change(ROOT, Path(base)), of_nodes, selection.node_files(spec)))
         return finds_more(name, space, base)
 
 
@@ -90,7 +92,7 @@ def finds_more(name: str, space: SearchSpace, directed_at: str | None) -> bool:
     if len(found) < FINDS:
         print(f"found only {len(found)} times in {RUNS_MAX} runs")
         return False
-    others = [recipe for recipe in short_recipes.RECIPES if recipe.name != name]
+    others = [recipe for recipe in table.RECIPES if recipe.name != name]
     with patch.object(execute_short_runs, "RECIPES", others):
         without = list(islice(failing_seeds(space, found[-1], directed_at), FINDS_WITHOUT))
     print(f"found in the runs {found}; without it in {without or 'none of as many'}")
@@ -107,9 +109,9 @@ def kind_of(scenario: str) -> str:
 def worse_scenarios(spec: RunSpec, base: str, is_kept: Callable[[str], bool]) -> set[str]:
     """Compare the costs in some scenarios, and return those that show a slowdown."""
     run_pairs = performance._run_pairs  # noqa: SLF001
-    kept: list[Trial[Any]] = []
+    kept: list[CostTrial[Any]] = []
 
-    def run_kept(inquiry: Inquiry, trials: Sequence[Trial[Any]], after_pair: Callable[[], None]) -> None:
+    def run_kept(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: Callable[[], None]) -> None:
         kept.extend(trial for trial in trials if is_kept(trial.setup.scenario))
         run_pairs(inquiry, kept, after_pair)
 
@@ -139,7 +141,7 @@ def needs_scenario(name: str, spec: RunSpec, base: str) -> bool:
 
 def main() -> None:
     name, system, bug, base = sys.argv[1:]
-    is_recipe = any(recipe.name == name for recipe in short_recipes.RECIPES)
+    is_recipe = any(recipe.name == name for recipe in table.RECIPES)
     needs = needs_recipe if is_recipe else needs_scenario
     sys.exit(0 if needs(name, RunSpec(system=system, bug=bug or None), base) else 1)
 

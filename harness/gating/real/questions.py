@@ -12,26 +12,27 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.dask_copies import Copies, CopyPool
-from harness.campaigns.side_by_side import most_clusters
+from harness.campaigns.dask.project_copies import Copies, CopyPool
+from harness.campaigns.executing.cluster_concurrency import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
-from harness.gating import acceptance, skipped
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
-from harness.gating.real import costs, setup_check, tested
-from harness.gating.real.attribution import Attribution
+from harness.gating.real.asking import costs, setup_check, tested
+from harness.gating.real.asking.correctness import RealHunt
+from harness.gating.real.asking.deployment import Deployments
+from harness.gating.real.asking.first_runs import FirstRuns
+from harness.gating.real.asking.syncs import SyncComparison
 from harness.gating.real.bench import Bench
-from harness.gating.real.correctness import RealHunt
-from harness.gating.real.deployment import Deployments
-from harness.gating.real.first_runs import FirstRuns
-from harness.gating.real.runs import CLUSTERS_MAX, PAIR, Runs, Workers
-from harness.gating.real.subject import HUNT_SHARE, Subject
-from harness.gating.real.syncs import SyncComparison
-from harness.gating.shipment import Remote
-from harness.hunting import load
-from harness.hunting.first_runs import telling
-from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.space import SearchSpace
+from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs, Workers
+from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.versions.subject import HUNT_SHARE, Subject
+from harness.gating.results import skipped
+from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
+from harness.gating.versions import acceptance
+from harness.gating.versions.dask_versions import Remote
+from harness.hunting.preparing.preparation import Prepared, prepare
+from harness.hunting.search_space import load
+from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.search_space.workload_ranking import telling
 from harness.limitations import Kind, Limitation
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack

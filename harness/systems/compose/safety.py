@@ -16,7 +16,7 @@ import yaml
 from harness.errors import UsageError, nearest
 from harness.systems.compose import builds
 from harness.systems.compose.project import Project, host_path
-from nemeses.phrases import count
+from splitbrain_io.english import count
 
 OUTBOUND = "outbound"
 BIND_MOUNTS, EXTERNAL_VOLUMES = "bind-mounts", "external-volumes"

@@ -6,12 +6,12 @@ from unittest.mock import Mock
 import pytest
 
 from checkers.liveness.startup import Startup
-from harness.campaigns.workload_totals import Scope, WorkloadTotals
-from harness.gating import reports
+from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals
 from harness.gating.answers import Answer
-from harness.gating.correctness import tolerated_by
-from harness.gating.decision import CORRECT, Section
-from harness.running.quoted_logs import EXAMPLE_MAX, with_safe_examples
+from harness.gating.output import reports
+from harness.gating.results.decision import CORRECT, Section
+from harness.gating.simulated.failures.correctness import tolerated_by
+from harness.running.verdict.quoted_logs import EXAMPLE_MAX, with_safe_examples
 from tests.checkers.histories import History, types
 from tests.checkers.traces import judge
 from tests.text import mentions
@@ -72,7 +72,7 @@ def test_a_quoted_error_is_short_and_has_no_secret(monkeypatch):
 
 
 def test_the_gate_lists_what_its_hunt_tolerated():
-    covered = Scope.of([restarted("panic", {"why": "bad page"})])
+    covered = CheckedScope.of([restarted("panic", {"why": "bad page"})])
     tried = Mock(by_workload={"register": WorkloadTotals.of_run(1, 1, covered, is_valid=True)})
     answer = Answer(summary="All were valid.", tolerated=tolerated_by(tried))
     *_, line = reports.console_lines(Section(protocol="db", question=CORRECT, answer=answer, seconds=0))

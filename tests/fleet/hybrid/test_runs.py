@@ -10,7 +10,7 @@ import pytest
 from fleet.hybrid.node import Hybrid
 from fleet.hybrid.relay import Relay, Relayed
 from harness.cli import main
-from harness.hunting.space import search_space
+from harness.hunting.search_space.space import search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.campaigns.journal_entry import Bite, Entry
+from harness.campaigns.results.journal_entry import Entry, FaultEffects
 
 
 def entry(number: int = 0, **fields: Any) -> Entry:
@@ -23,7 +23,7 @@ def entry(number: int = 0, **fields: Any) -> Entry:
         "verdict": "valid",
         "operations": 100,
         "ok": 90,
-        "bite": {"kill": Bite(effective=3, ineffective=1)},
+        "bite": {"kill": FaultEffects(effective=3, ineffective=1)},
         "max_recovery_s": 1.5,
         "elapsed_s": 0.25,
         "replay": f"splitbrain replay store/c/x/runs/{number}",

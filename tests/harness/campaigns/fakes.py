@@ -14,9 +14,9 @@ import pytest
 import harness.cli.test  # or it could keep the fake `execute` for good
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
-from harness.campaigns.jobs import Batch, Job, attempt
+from harness.campaigns.executing.jobs import Batch, Job, attempt
 from harness.planning.spec import RunSpec
-from harness.running.resource_use import Use
+from harness.running.recording.resource_use import Use
 from harness.running.run import Outcome
 
 Judge = Callable[[RunSpec], Verdict]
@@ -80,9 +80,9 @@ class ThreadPool:
 def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
     """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
     monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.campaigns.side_by_side.GAP_S", (0.0, 0.0))
-    monkeypatch.setattr("harness.campaigns.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
-    monkeypatch.setattr("harness.campaigns.jobs.write_report", lambda *_: None)
+    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.campaigns.executing.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
+    monkeypatch.setattr("harness.campaigns.executing.jobs.write_report", lambda *_: None)
 
 
 def is_alone() -> bool:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.journal_entry import Entry, figures
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.results.journal_entry import Entry, figures
 
 CAUGHT = {"expect": "invalid", "verdict": "invalid", "caught": True, "cell": 9}
 

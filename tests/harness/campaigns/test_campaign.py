@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.campaign import Overrides, Planned, baselines, digest, load, plan, ready
+from harness.campaigns.defining.campaign import Overrides, Planned, baselines, digest, load, plan, ready
 from harness.errors import UsageError
 from tests.command_line import Call, refused
 

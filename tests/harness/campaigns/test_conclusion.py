@@ -8,10 +8,10 @@ from urllib.parse import unquote
 import msgspec
 import pytest
 
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import Figures, figures
-from harness.campaigns.markdown_summary import relocated, summary
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.output.html_report import campaign_report
+from harness.campaigns.output.markdown_summary import relocated, summary
+from harness.campaigns.results.journal_entry import Figures, figures
 from harness.cli.test import progress_text
 from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.stored import CAUGHT, store

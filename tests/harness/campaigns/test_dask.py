@@ -13,10 +13,12 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns import dask_cluster, dask_variables
-from harness.campaigns.jobs import Batch, Nearest, results
-from harness.campaigns.runner import State, read_journal, read_state
-from harness.campaigns.worker_pool import LocalPool
+from harness.campaigns.dask import cluster as dask_cluster
+from harness.campaigns.dask import variables
+from harness.campaigns.executing.jobs import Batch, Nearest, results
+from harness.campaigns.executing.worker_pool import LocalPool
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.runner import read_journal, read_state
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
@@ -177,7 +179,7 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
     with dask_cluster.DaskCluster(cluster.scheduler_address) as remote, LocalPool(1) as local:
         answers = iter([{"tcp://127.0.0.2:1": True}] * 2)
         monkeypatch.setattr(remote, "_abilities", lambda _: next(answers, {}))
-        monkeypatch.setattr("harness.campaigns.jobs.PATIENCE_S", 0.05)
+        monkeypatch.setattr("harness.campaigns.executing.jobs.PATIENCE_S", 0.05)
         outcomes = results(Nearest(remote, local), lambda: jobs.pop() if jobs else None)
         assert [outcome for _, outcome in outcomes] == ["done"]
 
@@ -221,4 +223,4 @@ def test_a_node_does_not_get_the_variables_of_its_worker(call: Call, cluster: An
     [log] = (Path("store") / "c" / "latest").resolve().rglob("stderr.log")
     names = set(log.read_text().split())
     assert "SPLITBRAIN_DATA" in names
-    assert names.isdisjoint(dask_variables.NANNY_DEFAULTS.keys() - os.environ.keys() | {"PYTHONHASHSEED"})
+    assert names.isdisjoint(variables.NANNY_DEFAULTS.keys() - os.environ.keys() | {"PYTHONHASHSEED"})

@@ -10,9 +10,9 @@ from pathlib import Path
 import msgspec
 from rich.console import Console
 
-from harness.campaigns.display import CampaignProgress, show_table
-from harness.campaigns.fault_table import Cell, Column, FaultTable
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.output.display import CampaignProgress, show_table
+from harness.campaigns.output.fault_table import Cell, Column, FaultTable
+from harness.campaigns.results.journal_entry import Entry
 from splitbrain_io.console import verbosity
 
 

@@ -4,20 +4,20 @@ import msgspec
 import pytest
 
 from checkers.result import Anomaly, Result
-from harness.campaigns.distinct_failures import distinct
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.known_failures import (
-    Failure,
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.executing.cluster_concurrency import is_doubtful, overdue_s, separate_failures
+from harness.campaigns.failures.distinct_failures import distinct
+from harness.campaigns.failures.known_failures import (
     Known,
+    KnownFailure,
     first_of_each_kind,
     of_systems,
     recurrences,
     remember,
 )
-from harness.campaigns.side_by_side import is_doubtful, overdue_s, separate_failures
 from harness.diagnosis.identity import identities
 from harness.planning.spec import RunSpec
-from harness.running.resource_use import Use
+from harness.running.recording.resource_use import Use
 from harness.shrinking.same_failure import SameFailure
 from harness.shrinking.search import shrunk_directory
 from harness.storage.store import Store
@@ -96,7 +96,7 @@ def test_timeouts_under_starvation_are_no_second_failure(error, starved_s, failu
 def test_a_known_failure_matches_by_its_error_if_it_was_stored_with_one(error, states):
     fields = {"format": 1, "sign": "progress:quorum-unavailable", "found": "then"}
     fields |= {"identity": identities([outage(error)])[0]} if error else {}
-    known = Failure(
+    known = KnownFailure(
         name="one", known=msgspec.json.decode(msgspec.json.encode(fields), type=Known), spec=RunSpec()
     )
     found = recurrences([known], [], [failed(outage("bad page 2"))], lambda _: True, "now")
@@ -106,7 +106,9 @@ def test_a_known_failure_matches_by_its_error_if_it_was_stored_with_one(error, s
 @pytest.mark.parametrize(("error", "states"), [("bad page 2", ["again"]), ("locked", ["untried", "new"])])
 def test_another_failure_in_the_replay_of_a_known_one_is_new_and_fails(error, states):
     [identity] = identities([outage("bad page 1")])
-    known = Failure(name="one", known=Known(sign=identity.sign, found="", identity=identity), spec=RunSpec())
+    known = KnownFailure(
+        name="one", known=Known(sign=identity.sign, found="", identity=identity), spec=RunSpec()
+    )
     attempt = failed(outage(error), cell=-1, caught=True, folder="known/01")
     found = recurrences([known], [attempt], [], lambda _: True, "now")
     assert [one.state for one in found] == states

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.fault_table import fault_table
-from harness.campaigns.journal_entry import CONTROL
+from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.campaigns.output.fault_table import fault_table
+from harness.campaigns.results.journal_entry import CONTROL
 from harness.campaigns.runner import read_state
 from harness.errors import UsageError
 from tests.harness.campaigns.fakes import install

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns import failover_trial
-from harness.campaigns.failover_trial import FailoverTrial, Recovery
-from harness.campaigns.recovery_calibration import in_words, planned_s
+from harness.campaigns.calibration import failover_trial
+from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery
+from harness.campaigns.calibration.recovery_time import in_words, planned_s
 from harness.planning.environment import Cluster
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.fault_table import Cell, fault_table
-from harness.campaigns.gate import Gate, Judgement, judge
-from harness.campaigns.journal_entry import Bite, Entry
-from harness.campaigns.markdown_summary import summary
+from harness.campaigns.criteria.pass_criteria import Gate, Judgement, judge
+from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.campaigns.output.fault_table import Cell, fault_table
+from harness.campaigns.output.markdown_summary import summary
+from harness.campaigns.results.journal_entry import Entry, FaultEffects
 from harness.campaigns.runner import read_state
 from harness.demos import cluster as demo
 from harness.errors import INVALID, OK, UNKNOWN
@@ -21,7 +21,7 @@ from tests.docs import pages
 from tests.harness.campaigns.entries import entry
 from tests.text import mentions
 
-EFFECTIVE, INEFFECTIVE = Bite(effective=2, ineffective=1), Bite(ineffective=1)
+EFFECTIVE, INEFFECTIVE = FaultEffects(effective=2, ineffective=1), FaultEffects(ineffective=1)
 FORK = "bft-agreement:fork"
 SHOULD_FORK: dict[str, Any] = {"expect": "invalid", "wanted": [FORK]}
 FORKED: dict[str, Any] = {**SHOULD_FORK, "verdict": "invalid", "caught": True, "caught_by": [FORK]}

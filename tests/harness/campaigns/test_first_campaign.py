@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns import histograms
-from harness.campaigns.campaign import Campaign, Overrides, load, plan
-from harness.campaigns.fault_table import default_table
-from harness.campaigns.journal_entry import Bite
+from harness.campaigns.defining.campaign import Campaign, Overrides, load, plan
+from harness.campaigns.output.fault_table import default_table
+from harness.campaigns.output.time_left import TimeLeft
+from harness.campaigns.results import histograms
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.campaigns.runner import read_state
-from harness.campaigns.time_left import TimeLeft
 from harness.cli.run import check_plan
 from harness.storage.run_ids import run_id
 from tests.command_line import refused
@@ -126,7 +126,7 @@ def test_the_page_warns_of_late_faults_as_the_console_does(call, monkeypatch):
 
 
 def test_any_campaign_has_a_table_of_systems_by_faults():
-    paused = {"nemesis": ["pause"], "bite": {"pause": Bite(ineffective=1)}}
+    paused = {"nemesis": ["pause"], "bite": {"pause": FaultEffects(ineffective=1)}}
     planted = {"bug": "b", "expect": "invalid", "cell": 2}
     table = default_table(
         [

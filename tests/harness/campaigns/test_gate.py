@@ -9,11 +9,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaigns.campaign import load
-from harness.campaigns.display import run_line
-from harness.campaigns.expected_bugs import hunts
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.criteria.expected_bugs import hunts
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.defining.campaign import load
+from harness.campaigns.output.display import run_line
+from harness.campaigns.results.journal_entry import Entry
 from harness.errors import UsageError
 from tests.command_line import Call
 from tests.harness.campaigns.entries import entry

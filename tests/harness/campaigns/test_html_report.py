@@ -6,7 +6,7 @@ import html
 
 import pytest
 
-from harness.campaigns.html_report import campaign_report
+from harness.campaigns.output.html_report import campaign_report
 from harness.errors import UsageError
 from harness.report.assets import BYTES_MAX
 from tests.harness.campaigns.stored import write_state

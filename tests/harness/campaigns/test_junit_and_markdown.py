@@ -6,10 +6,10 @@ from typing import Any
 from xml.etree import ElementTree as ET
 
 from checkers.result import Result
-from harness.campaigns.gate import Gate, judge
-from harness.campaigns.journal_entry import figures, recovery_s
-from harness.campaigns.junit import junit
-from harness.campaigns.markdown_summary import summary
+from harness.campaigns.criteria.pass_criteria import Gate, judge
+from harness.campaigns.output.junit import junit
+from harness.campaigns.output.markdown_summary import summary
+from harness.campaigns.results.journal_entry import figures, recovery_s
 from tests.harness.campaigns.entries import entry
 
 NASTY = 'read "<5>" & \x00\x1b[31m | `x` \n\ufffe'

@@ -11,8 +11,9 @@ import pytest
 
 import harness.running.run
 from checkers.result import Verdict
-from harness.campaigns import known_failures as known
-from harness.campaigns.runner import State, read_state
+from harness.campaigns.failures import known_failures as known
+from harness.campaigns.output.campaign_json import State
+from harness.campaigns.runner import read_state
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from harness.storage.store import Store
@@ -150,7 +151,7 @@ def test_their_number_is_bounded(call: Call, monkeypatch: pytest.MonkeyPatch) ->
 
 @pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
 def test_a_failure_of_a_real_cluster_is_retried_even_if_it_was_never_shrunk(env: Any, attempts: int) -> None:
-    failure = known.Failure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
+    failure = known.KnownFailure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
     assert len(known.tries([failure])) == attempts
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.moved_paths import Moves
+from harness.campaigns.dask.moved_paths import Moves
 from harness.planning.spec import RunSpec
 
 MOVES = Moves({"/home/kv": "/cache/1", "/home/kv/.venv/lib": "/usr/lib", "gate:ab": "gate:cd"})

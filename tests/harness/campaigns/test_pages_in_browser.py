@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from harness.campaigns.html_report import campaign_report
-from harness.gating import reports
+from harness.campaigns.output.html_report import campaign_report
 from harness.gating.answers import Answer, Finding
-from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, Decision, Section
+from harness.gating.output import reports
+from harness.gating.results.decision import CORRECT, DEPLOYABLE, SLOWER, Decision, Section
 from harness.limitations import Kind, Limitation
 from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.stored import CAUGHT, store

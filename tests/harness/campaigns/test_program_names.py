@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.matrix_labels import program_names
+from harness.campaigns.defining.matrix_labels import program_names
 from tests.command_line import Call
 from tests.text import mentions
 

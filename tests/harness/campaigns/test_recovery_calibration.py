@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaigns import recovery_calibration
-from harness.campaigns.failover_trial import Recovery
-from harness.campaigns.recovery_calibration import (
+from harness.campaigns.calibration import recovery_time
+from harness.campaigns.calibration.failover_trial import Recovery
+from harness.campaigns.calibration.recovery_time import (
     LEAST_S,
     NO_FAILOVER_S,
     Recoveries,
@@ -46,7 +46,7 @@ def answering(monkeypatch: pytest.MonkeyPatch, *found: Recovery) -> list[RunSpec
         made.append(subject.spec)
         return found[len(made) - 1]
 
-    monkeypatch.setattr(recovery_calibration, "measure", measure)
+    monkeypatch.setattr(recovery_time, "measure", measure)
     return made
 
 

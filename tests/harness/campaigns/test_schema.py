@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from jsonschema import Draft7Validator
 
-from harness.campaigns.campaign import FIXED, ready
-from harness.campaigns.schema import campaign_schema, schedule_schema
+from harness.campaigns.defining.campaign import FIXED, ready
+from harness.campaigns.defining.schema import campaign_schema, schedule_schema
 from harness.cli.init_templates import CAMPAIGN
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 from markdown_it import MarkdownIt
 
-from harness.campaigns.caveats import limitations
-from harness.campaigns.display import run_line
-from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import figures
-from harness.campaigns.markdown_summary import summary
-from harness.campaigns.shrink_failures import Minimized
+from harness.campaigns.criteria.pass_criteria import Judgement
+from harness.campaigns.failures.shrink_failures import Minimized
+from harness.campaigns.output.display import run_line
+from harness.campaigns.output.markdown_summary import summary
+from harness.campaigns.results.caveats import limitations
+from harness.campaigns.results.journal_entry import figures
 from harness.cli.campaign_output import say_failure
 from harness.cli.run import say_outcome, slow_python
 from splitbrain_io.printable import printable

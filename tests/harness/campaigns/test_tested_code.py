@@ -13,9 +13,11 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns import dask_cluster, jobs, tested_code
-from harness.campaigns.campaign import Planned
-from harness.campaigns.tested_code import TESTED_FILE, CodeRecord
+from harness.campaigns.dask import cluster
+from harness.campaigns.defining.campaign import Planned
+from harness.campaigns.executing import jobs
+from harness.campaigns.results import tested_code
+from harness.campaigns.results.tested_code import TESTED_FILE, CodeRecord
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.provenance import made_by
@@ -137,7 +139,7 @@ def test_the_copies_on_a_dask_worker_stand_for_the_originals() -> None:
     record = CodeRecord(Path())
     record.starting(0)
     job = jobs.Job(Planned(0, 0, "", "valid", spec), "run", "run", "all")
-    dask_cluster.write_files(run, dask_cluster._made(dask_cluster._request(job)).files)
+    cluster.write_files(run, cluster._made(cluster._request(job)).files)
     [[used]] = read_used(run).values()
     assert str(Path("server.py").absolute()) in used.files
     path = run / "nodes/n0/used.json"

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.campaign import Planned
-from harness.campaigns.jobs import TRIES, DiedError, Failure, Job, blank, results
-from harness.campaigns.worker_pool import Processes
+from harness.campaigns.defining.campaign import Planned
+from harness.campaigns.executing.jobs import TRIES, DiedError, Job, JobError, blank, results
+from harness.campaigns.executing.worker_pool import Processes
 from harness.planning.spec import RunSpec
 
 
@@ -79,7 +79,7 @@ def test_no_run_is_lost_or_counted_twice(tmp_path: Path) -> None:
     made = {job.planned.number: result for job, result in results(place, lambda: next(left, None))}
     assert sorted(made) == [0, 1, 2, 3, 4]
     assert sorted(place.begun) == [0, 1, 1, 1, 2, 3, 3, 3, 4]
-    assert [n for n, result in made.items() if isinstance(result, Failure)] == [3]
+    assert [n for n, result in made.items() if isinstance(result, JobError)] == [3]
 
 
 def test_what_a_worker_starts_gets_the_users_environment(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 import splitbrain
-from harness.campaigns.campaign import Overrides, load, plan
+from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.diagnosis.console import run_headline
 from harness.report import run_report
-from harness.running import resource_use
+from harness.running.recording import resource_use
 from nemeses import registry as nemeses
 from nodes.systems import SYSTEMS
 from tests.command_line import refused

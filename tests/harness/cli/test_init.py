@@ -16,7 +16,7 @@ from urllib.request import urlopen
 import pytest
 import yaml
 
-from harness.campaigns.campaign import Overrides, load, plan
+from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.cli.init_templates import FILES
 from harness.cli.run import check_plan
 from tests.command_line import Call

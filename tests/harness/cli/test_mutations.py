@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from harness.campaigns.campaign import ready
-from harness.campaigns.gate import Judgement
+from harness.campaigns.criteria.pass_criteria import Judgement
+from harness.campaigns.defining.campaign import ready
 from harness.campaigns.runner import CampaignRunner
 from harness.cli import run as run_command
 from harness.planning.random_streams import Stream, Streams

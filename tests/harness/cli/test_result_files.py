@@ -19,7 +19,7 @@ import pytest
 
 from harness.campaigns.runner import read_journal
 from harness.cli.result_files import ResultFiles
-from harness.gating.change import Change
+from harness.gating.versions.change import Change
 from harness.hunting import orchestration
 from tests.command_line import refused
 from tests.harness.gating.projects import git

@@ -13,10 +13,16 @@ import pytest
 import splitbrain
 from checkers.collections.sets import SetFull
 from checkers.result import Result, Tolerated, not_checked
-from harness.campaigns import caveats
-from harness.campaigns.hunt_coverage import Tried
-from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals, overall, workload_lines
-from harness.hunting.space import never_generated, search_space
+from harness.campaigns.results import caveats
+from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.results.workload_totals import (
+    CheckedScope,
+    WorkloadTotals,
+    add_totals,
+    overall,
+    workload_lines,
+)
+from harness.hunting.search_space.space import never_generated, search_space
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from tests.command_line import Call
@@ -97,7 +103,7 @@ def test_totals_add_up_by_workload() -> None:
     second = [first[0], Result("valid", "rest")]
     totals: dict[str, WorkloadTotals] = {}
     for workload, ok, results in (("g-set", 9, first), ("g-set", 1, second), ("echo", 0, [])):
-        run = WorkloadTotals.of_run(10, ok, Scope.of(results), is_valid=bool(results))
+        run = WorkloadTotals.of_run(10, ok, CheckedScope.of(results), is_valid=bool(results))
         add_totals(totals, {workload: msgspec.json.decode(msgspec.json.encode(run), type=WorkloadTotals)})
     counts, guarantee = workload_lines(totals)
     assert mentions(counts, "g-set 10 of 20", "echo 0 of 10")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import Header
 from tests.harness.campaigns.entries import entry
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from elftools.elf.elffile import ELFFile
 
-from harness.gating.real import line_tables
+from harness.gating.real.changed_lines import line_tables
 from harness.live.processes import tracer
 from harness.live.processes.breakpoints import write_plan
 from harness.live.processes.tracer import Breakpoint

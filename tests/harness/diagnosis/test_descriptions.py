@@ -14,7 +14,7 @@ from checkers.history import Op
 from checkers.record import Record
 from checkers.requests import resolve
 from checkers.result import Anomaly, Result
-from harness.campaigns.hunt_coverage import Tried
+from harness.campaigns.results.hunt_coverage import Tried
 from harness.cli.common import checker_lines
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import run_headline

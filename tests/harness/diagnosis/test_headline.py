@@ -13,7 +13,7 @@ from checkers.result import Anomaly, Result
 from checkers.txn import isolation
 from harness.diagnosis import declared
 from harness.diagnosis.console import LINES_MAX, run_headline
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.report import run_report
 from splitbrain._api import _of_failure
 from tests.harness.diagnosis.runs import MS, NODES, Run, S, invalid, kill, odd, summary
@@ -138,7 +138,7 @@ def test_a_failure_comes_without_advice_on_what_was_not_tested(tmp_path):
 def test_what_is_lost_comes_before_what_is_doubled():
     ops = Run().does(1 * S, 2 * S, "n0", "enqueue", 1)
     found = [Anomaly("duplicated", ops, explanation="doubled"), Anomaly("lost", ops, explanation="gone")]
-    assert signs([invalid("total-queue", *found)]) == ["total-queue:lost", "total-queue:duplicated"]
+    assert signatures([invalid("total-queue", *found)]) == ["total-queue:lost", "total-queue:duplicated"]
 
 
 def test_a_checker_that_judged_nobody_is_not_named_as_a_judge(tmp_path):

@@ -10,8 +10,8 @@ from checkers.history import Op
 from harness.errors import UsageError
 from harness.live.members.start_failures import explain_exit, explain_stall
 from harness.planning.fields import TEST, resolve
-from harness.running import requests
-from harness.running.client_mistakes import text_for_integer
+from harness.running.clients import requests
+from harness.running.verdict.client_mistakes import text_for_integer
 from tests.harness.doctor.test_doctor import MISTAKES, edited
 from tests.text import mentions
 from workloads import registry

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from checkers.history import Op
-from harness.campaigns.jobs import Failure
+from harness.campaigns.executing.jobs import JobError
 from harness.doctor import checkup
 from harness.live.members.start_failures import error_lines
-from harness.running.client_mistakes import never_served
+from harness.running.verdict.client_mistakes import never_served
 from tests.harness.doctor.test_doctor import TWO_NODES, doctor, rows
 from tests.harness.gating import projects
 from tests.text import mentions
@@ -25,7 +25,7 @@ def test_an_error_of_ours_keeps_the_earlier_rows_and_its_traceback(call, monkeyp
     attempt = checkup.attempt
 
     def failing(job):
-        return Failure("KeyError: 7", "Traceback: 7") if job.name == "partition" else attempt(job)
+        return JobError("KeyError: 7", "Traceback: 7") if job.name == "partition" else attempt(job)
 
     monkeypatch.setattr(checkup, "attempt", failing)
     Path("protocol.py").write_text(projects.CORRECT)

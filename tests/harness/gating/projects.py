@@ -12,9 +12,12 @@ from unittest.mock import Mock
 import pytest
 
 from harness.cli.init_templates import PROTOCOL
-from harness.gating import correctness, deployment, performance, timing
-from harness.gating.answers import Answer, Finding, Place
-from harness.hunting.scheduler import Bounds
+from harness.gating.answers import Answer, Finding, SourceRange
+from harness.gating.simulated.costs import performance
+from harness.gating.simulated.coverage import timing
+from harness.gating.simulated.failures import correctness
+from harness.gating.simulated.upgrades import deployment
+from harness.hunting.scheduling.scheduler import Bounds
 from harness.planning import requirements
 from splitbrain_loader.names import ROOT
 
@@ -103,7 +106,7 @@ def slowdown(monkeypatch):
     text = "<script>x</script> @someone\n::error::x"
 
     def slower(*_, **__):
-        places = [Place(str(Path("protocol.py").resolve()), 1, 1)]
+        places = [SourceRange(str(Path("protocol.py").resolve()), 1, 1)]
         return Answer(
             summary="Measured.", findings=[Finding(text=text, key="syncs", percent=40, places=places)]
         )

@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from harness.gating.mutation.advice import advice
-from harness.gating.mutation.outcomes import Outcome, State
-from harness.gating.mutation.selection import of_protocol
+from harness.gating.simulated.mutation.advice import advice
+from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
+from harness.gating.simulated.mutation.selection import of_protocol
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from nodes.declarations import bounded
@@ -16,8 +16,8 @@ def test_only_a_survivor_in_a_protocol_without_invariants_gets_advice():
     spec = RunSpec(system=str(ROOT / "examples/primary/primary.py"))
     system = under_test(spec)
     wait = next(target for target in of_protocol(spec) if target.mutant.kind == "wait")
-    survived = {wait: Outcome(State.DIFFERED, "")}
+    survived = {wait: MutantResult(MutantState.DIFFERED, "")}
     assert mentions(advice(system, survived), "`durable`", wait.mutant.function)
     assert "`bounded`" not in advice(system, survived)
-    assert not advice(system, {wait: Outcome(State.NOTICED, "")})
+    assert not advice(system, {wait: MutantResult(MutantState.NOTICED, "")})
     assert not advice(replace(system, invariants=(bounded("x", len, 1),)), survived)

@@ -3,8 +3,8 @@
 import pytest
 
 from benchmarks.detection.attribution import Situation, shares
-from harness.gating import origin
-from harness.gating.attribution import ALONE, BASE, UPGRADING, Outcome
+from harness.gating.attribution import ALONE, BASE, UPGRADING, ObservedRun
+from harness.gating.simulated.failures import repetitions
 from harness.planning.spec import RunSpec
 from tests.sample_size import sized
 
@@ -37,10 +37,10 @@ def test_a_known_failure_that_has_become_constant_does_not_pass():
     assert shares(Situation(0.5, 1), GATES, 1)[0] <= 0.05
 
 
-class Scripted(origin.Simulated):
+class Scripted(repetitions.SimulatedExperiment):
     """Each arm fails with the seeds that it is given. The run under examination has the seed 0."""
 
-    limits = origin.SHORT
+    limits = repetitions.SHORT
 
     def __init__(self, **seeds):
         super().__init__("")
@@ -48,10 +48,12 @@ class Scripted(origin.Simulated):
 
     def round_of(self, spec, arms):
         self.rounds += 1
-        return {arm: Outcome(spec, anomalies=[LOST] * (spec.seed in self.seeds.get(arm, ()))) for arm in arms}
+        return {
+            arm: ObservedRun(spec, anomalies=[LOST] * (spec.seed in self.seeds.get(arm, ()))) for arm in arms
+        }
 
     def origins(self, arms):
-        return list(map(self.origin, self.attribute(Outcome(RunSpec(seed=0), anomalies=[LOST]), arms)))
+        return list(map(self.origin, self.attribute(ObservedRun(RunSpec(seed=0), anomalies=[LOST]), arms)))
 
 
 @pytest.mark.parametrize(

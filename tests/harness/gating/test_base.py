@@ -9,14 +9,16 @@ import sys
 import msgspec
 import pytest
 
-from harness.gating import acceptance, base_checks, deployment
 from harness.gating.answers import Answer
-from harness.gating.change import Change
-from harness.gating.decision import CHECKED, NOTICED, SLOWER, Decision
-from harness.gating.floor import Floor
-from harness.gating.gate import Gate, affected
-from harness.gating.origin import Origins
-from harness.hunting.simulated_scheduler import SimulatedScheduler
+from harness.gating.gate import ChangeGate, affected
+from harness.gating.results.decision import CHECKED, NOTICED, SLOWER, Decision
+from harness.gating.results.minimum_work import Floor
+from harness.gating.simulated.failures import base_checks
+from harness.gating.simulated.failures.repetitions import Origins
+from harness.gating.simulated.upgrades import deployment
+from harness.gating.versions import acceptance
+from harness.gating.versions.change import Change
+from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
@@ -228,7 +230,7 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
             source.write("REMOVED = 1\n")
     copy_requirements(tmp_path)
     change = Change(ROOT, tmp_path)
-    gate = Gate(change, "", Floor(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
+    gate = ChangeGate(change, "", Floor(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.diagnosis.severity import signs
-from harness.gating.cause.explanation import Cause, explain
-from harness.gating.edits import edits
+from harness.diagnosis.severity import signatures
+from harness.gating.simulated.cause.explanation import Cause, explain
+from harness.gating.versions.edits import edits
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
@@ -144,7 +144,7 @@ def cause_of(directory: Path, change: list[Replacement], base: str = STORE, seco
     spec.quiet, spec.op_timeout, spec.options = 0.0, 0.05, {"short": True}
     recording = Recording(make_plan(spec), None)
     recording.make(None)
-    sign = signs(recording.results())[0]
+    sign = signatures(recording.results())[0]
     changed = edits(file, base.encode(), head.encode())
     return explain(spec, sign, str(directory / "base"), changed, time.monotonic() + seconds)
 

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.gating import reports
-from harness.gating.decision import TESTED, Decision, Section
-from harness.gating.real import tested
-from harness.gating.real.runs import Run
-from harness.gating.real.subject import Choices
+from harness.gating.output import reports
+from harness.gating.real.asking import tested
+from harness.gating.real.executing.runs import RealRun
+from harness.gating.real.versions.subject import Choices
+from harness.gating.results.decision import TESTED, Decision, Section
 from harness.gating.scope import scope_of
 from harness.limitations import Kind, Limitation
 from harness.live.processes.breakpoints import tracing
@@ -58,7 +58,7 @@ def gated(project, tmp_path_factory):
         assert BREAKPOINTS.of(subject.on_base(marked)) is None
         with tracing(BREAKPOINTS.of(marked)) as trace:
             subprocess.run([Path(marked.version, "kv")], preexec_fn=trace, check=True)
-        ended = [Run(marked, runs)]
+        ended = [RealRun(marked, runs)]
         tried = Mock(workloads={}, shapes={}, limitations=list(limitations))
         sections = [Section("kv", TESTED, tested.answer(subject, tried, ended, runs, required=required))]
         return Decision(ref="main", base="a", head="b", is_dirty=True, command="gate", sections=sections)

@@ -13,10 +13,10 @@ from threading import Event
 
 import pytest
 
-from harness.campaigns.dask_cluster import DaskCluster
-from harness.campaigns.dask_copies import Copies, Copy, CopyPool, Task
-from harness.campaigns.jobs import Batch
-from harness.campaigns.moved_paths import Moves
+from harness.campaigns.dask.cluster import DaskCluster
+from harness.campaigns.dask.moved_paths import Moves
+from harness.campaigns.dask.project_copies import Copies, Copy, CopyPool, Task
+from harness.campaigns.executing.jobs import Batch
 from harness.cli.init_templates import PROTOCOL
 from harness.planning.spec import RunSpec
 from tests.command_line import refused

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.gating import deployment, real_upgrades, simulated_upgrades
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.attribution import Limits
+from harness.gating.attribution import RoundLimits
+from harness.gating.simulated.upgrades import deployment, process_upgrades, upgrade_runs
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
 from tests.sample_size import sized
@@ -75,8 +75,8 @@ def ask(
 
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
-    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT", Limits(2, 3, 8))):
-        monkeypatch.setattr(simulated_upgrades, name, runs)
+    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT", RoundLimits(2, 3, 8))):
+        monkeypatch.setattr(upgrade_runs, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:
         for name, changes in (("old", old), ("new", edits)):
@@ -171,8 +171,8 @@ def with_base(directory: Path, edits: dict[str, tuple[str, ...]]) -> Path:
     ("edits", "expected"),
     [
         ({}, []),
-        ({"nodes/tcp/seal.py": ("\nVERSION = ", "\nVERSION = 1 + ")}, [f"host:{real_upgrades.LINKS}"]),
-        ({"nodes/wal_files.py": ("zlib.crc32", "zlib.adler32")}, [f"host:{real_upgrades.DATA}"]),
+        ({"nodes/tcp/seal.py": ("\nVERSION = ", "\nVERSION = 1 + ")}, [f"host:{process_upgrades.LINKS}"]),
+        ({"nodes/wal_files.py": ("zlib.crc32", "zlib.adler32")}, [f"host:{process_upgrades.DATA}"]),
     ],
 )
 def test_real_nodes_show_a_break_in_the_host(tmp_path, edits, expected):

@@ -8,8 +8,8 @@ from textwrap import dedent, indent
 
 import pytest
 
-from harness.gating import untested
-from harness.gating.edits import TOP_LEVEL, edits
+from harness.gating.simulated.coverage import untested
+from harness.gating.versions.edits import TOP_LEVEL, edits
 from harness.sim import probes
 from splitbrain_loader.references import module_of
 

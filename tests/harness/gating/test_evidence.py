@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UsageError
-from harness.gating.real.changed_files import IGNORED_FILE
-from harness.gating.real.subject import Choices
+from harness.gating.real.versions.subject import Choices
 from harness.gating.scope import scope_of
+from harness.gating.versions.changed_files import IGNORED_FILE
 from harness.limitations import Effect
 from harness.planning.spec import RunSpec
 from tests.harness.gating import projects
@@ -291,7 +291,7 @@ def test_comparing_a_stacks_sources_is_no_use_by_the_client(tmp_path):
     script = """
 import sys
 from pathlib import Path
-from harness.gating.real.client_files import observed
+from harness.gating.real.executing.client_files import observed
 from harness.planning.compose_upgrades import Trees, _source_files
 top = Path(sys.argv[1])
 print(*observed((), lambda: [*_source_files(Trees(top, top), top / "src"), (top / "data").read_text()])[1])

@@ -8,11 +8,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.campaigns import caveats
-from harness.gating import cases, timing, untested
-from harness.gating.change import Change
-from harness.gating.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
-from harness.gating.reach import Compared, Reach, differing_runs
+from harness.campaigns.results import caveats
+from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
+from harness.gating.simulated.coverage import cases, timing, untested
+from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
+from harness.gating.versions.change import Change
 from harness.limitations import Kind, Limitation
 from harness.sim.probes import probing
 from tests.harness.gating import projects

@@ -10,13 +10,14 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.result import Tolerated
-from harness.campaigns.workload_totals import Scope
-from harness.gating import diff, reports, skipped
-from harness.gating.answers import Answer, Finding, Place, one_per_cause
-from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, Section
-from harness.gating.failed_runs import SUBJECT, finding_of_run
-from harness.gating.real import tolerated
-from harness.gating.real.runs import Run
+from harness.campaigns.results.workload_totals import CheckedScope
+from harness.gating.answers import Answer, Finding, SourceRange, one_per_cause
+from harness.gating.output import reports
+from harness.gating.real.asking import tolerated
+from harness.gating.real.executing.runs import RealRun
+from harness.gating.results import diff, skipped
+from harness.gating.results.decision import CORRECT, DEPLOYABLE, SLOWER, Section
+from harness.gating.results.failed_runs import SUBJECT, finding_of_run
 from harness.planning.spec import RunSpec
 from tests.harness.diagnosis.real_runs import ERROR, dead_node
 from tests.harness.gating.test_summary import UNATTRIBUTED, decided, printed
@@ -95,7 +96,7 @@ def test_the_diff_marks_the_harmful_lines_and_what_they_replaced(tmp_path):
     old = written(tmp_path, "old", f"a = min(x, y)\n{filler}b = 1\n{filler}sync()\nreply()\n")
     new = written(tmp_path, "new", f"a = x\n{filler}b = 2\n{filler}reply()\n")
     versions = [("added", None, old), ("core.py", old, new), ("data", None, written(tmp_path, "data", "\0"))]
-    files = diff.differences(versions, [Place("core.py", 1, 1), Place("core.py", 43, 43)])
+    files = diff.differences(versions, [SourceRange("core.py", 1, 1), SourceRange("core.py", 43, 43)])
     assert [file.name for file in files] == ["core.py", "added", "data"]
     marked = [line.sign + line.text for hunk in files[0].hunks for line in hunk if line.is_harmful]
     assert marked == ["-a = min(x, y)", "+a = x", "-sync()"]
@@ -108,15 +109,15 @@ def test_a_long_diff_keeps_the_harm_and_drops_secrets(tmp_path, monkeypatch):
     monkeypatch.setattr(diff, "LINES_MAX", 5)
     monkeypatch.setenv("API_TOKEN", "s3cr3t-value")
     long = written(tmp_path, "long", "s3cr3t-value\n" * 10)
-    harmful, other = diff.differences([("a", None, long), ("b", None, long)], [Place("b", 9, 9)])
+    harmful, other = diff.differences([("a", None, long), ("b", None, long)], [SourceRange("b", 9, 9)])
     assert (harmful.name, harmful.is_harmful, other.hunks) == ("b", True, [])
     assert other.omitted
     assert "s3cr3t" not in repr(harmful)
 
 
 def real_run(name, *kinds):
-    scope = Scope(tolerated={"startup": [Tolerated(kind, 1, f"saw {kind}") for kind in kinds]})
-    return Run(RunSpec(), Path(name), entry=SimpleNamespace(scope=scope))
+    scope = CheckedScope(tolerated={"startup": [Tolerated(kind, 1, f"saw {kind}") for kind in kinds]})
+    return RealRun(RunSpec(), Path(name), entry=SimpleNamespace(scope=scope))
 
 
 def test_only_what_is_more_frequent_or_weakens_the_verdict_is_notable():

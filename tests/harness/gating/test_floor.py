@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.gating.floor import MINUTES_MAX, Floor
-from harness.gating.real.correctness import RealHunt
-from harness.gating.real.subject import Choices, Subject
+from harness.gating.real.asking.correctness import RealHunt
+from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.results.minimum_work import MINUTES_MAX, Floor
 from harness.limitations import Effect, Limitation
 from harness.planning.spec import RunSpec
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from harness.gating.formats import differences
+from harness.gating.simulated.upgrades.formats import differences
 from nodes.systems import SYSTEMS
 
 SOURCE = """\

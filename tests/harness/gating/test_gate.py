@@ -13,16 +13,19 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from harness.campaigns.limits import Limits
+from harness.campaigns.defining.run_limits import Limits
 from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
-from harness.gating import acceptance, correctness, deployment, performance
 from harness.gating.answers import Answer
-from harness.gating.change import Change
-from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
-from harness.hunting import execute_short_runs
-from harness.hunting.scheduler import Bounds
+from harness.gating.results.decision import DEPLOYABLE, SLOWER
+from harness.gating.simulated.costs import performance
+from harness.gating.simulated.failures import correctness
+from harness.gating.simulated.upgrades import deployment
+from harness.gating.versions import acceptance
+from harness.gating.versions.change import Change
+from harness.hunting.scheduling.scheduler import Bounds
+from harness.hunting.simulating import execute_short_runs
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described

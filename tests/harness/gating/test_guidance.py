@@ -13,13 +13,13 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from harness.gating.change import Change
-from harness.gating.surroundings import sites
-from harness.hunting.corpus import Corpus, Feature, Kind, Lead, Origin
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.focus import most_similar
-from harness.hunting.recipe import Generated
-from harness.hunting.space import search_space
+from harness.gating.simulated.coverage.guiding_values import sites
+from harness.gating.versions.change import Change
+from harness.hunting.recipes.corpus import Corpus, CorpusEntry, Feature, Kind, Origin
+from harness.hunting.recipes.recipe import Generated
+from harness.hunting.recipes.simulated.directed_runs import most_similar
+from harness.hunting.search_space.space import search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from harness.sim import probes, value_profile
@@ -115,7 +115,7 @@ def test_states_differ_in_the_values_and_sizes_of_their_common_fields():
 
 def lead(seed, **fields):
     run = msgspec.msgpack.encode(RunSpec(system="raft", **fields))
-    return Lead(run, Origin("steps", seed), 100, 0, "n1")
+    return CorpusEntry(run, Origin("steps", seed), 100, 0, "n1")
 
 
 def test_rare_features_get_most_runs_until_they_have_had_their_share():

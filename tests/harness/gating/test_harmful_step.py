@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from harness.gating.cause.harmful_step import TEXT_MAX, _from_difference, _short
+from harness.gating.simulated.cause.harmful_step import TEXT_MAX, _from_difference, _short
 
 VALUES = [[(n, {"type": "it's (a [b", "key": b"}" * n}) for n in range(9)], {"k": ["x" * 200]}]
 

@@ -7,16 +7,16 @@ import runpy
 import msgspec
 import pytest
 
-from harness.campaigns.hunt_coverage import ShortRuns
-from harness.gating import reports
-from harness.gating.answers import Place
-from harness.gating.decision import Decision
-from harness.gating.mutation import scheduling, search, worker
-from harness.gating.mutation.operators import mutants_of
-from harness.gating.mutation.outcomes import State
-from harness.gating.mutation.selection import Target, of_protocol
-from harness.gating.mutation.survey import shuffled
-from harness.hunting.space import search_space
+from harness.campaigns.results.hunt_coverage import ShortRuns
+from harness.gating.answers import SourceRange
+from harness.gating.output import reports
+from harness.gating.results.decision import Decision
+from harness.gating.simulated.mutation import scheduling, search, worker
+from harness.gating.simulated.mutation.operators import mutants_of
+from harness.gating.simulated.mutation.outcomes import MutantState
+from harness.gating.simulated.mutation.selection import Target, of_protocol
+from harness.gating.simulated.mutation.survey import shuffled
+from harness.hunting.search_space.space import search_space
 from harness.planning.spec import RunSpec
 from harness.sim.probes import probing
 from harness.sim.triggers import Sightings
@@ -95,7 +95,9 @@ def hunted(tmp_path, replacements):
     file = tmp_path / "protocol.py"
     file.write_text(CORRECT)
     mutant = next(one for one in mutants_of(file) if one.original == COUNT.strip())
-    targets = [Target(mutant._replace(replacement=text), Place(str(file), 1, 1)) for text in replacements]
+    targets = [
+        Target(mutant._replace(replacement=text), SourceRange(str(file), 1, 1)) for text in replacements
+    ]
     space, seen = search_space(RunSpec(system=str(file))), {mutant.trigger: Sightings(True, True)}
     return list(scheduling.MutantHunts(space, ShortRuns(), set(), seen, 1, 0.5).run(targets, 1).values())
 
@@ -109,10 +111,10 @@ def test_a_mutant_that_hangs_or_grows_or_exits_does_not_affect_the_next(tmp_path
     growing = "[b'x' * 10**6 for _ in range(200)], sum(range(10**12))"
     texts = ["sum(range(10**12))", growing, "__import__('os')._exit(3)", "self.writes -= -1"]
     hangs, grows, exits, harmless = hunted(tmp_path, texts)
-    assert hangs.state == grows.state == State.NOTICED
+    assert hangs.state == grows.state == MutantState.NOTICED
     assert "hangs" in hangs.text
     assert "memory" in grows.text
-    assert (exits.state, harmless.state) == (State.NOT_TRIED, State.NO_DIFFERENCE)
+    assert (exits.state, harmless.state) == (MutantState.NOT_TRIED, MutantState.NO_DIFFERENCE)
 
 
 @pytest.mark.needs("git")

@@ -7,9 +7,9 @@ from xml.etree.ElementTree import fromstring
 import msgspec
 import pytest
 
-from harness.gating import reports, terminal
-from harness.gating.answers import Answer, Finding, Place
-from harness.gating.decision import CORRECT, Decision, Section
+from harness.gating.answers import Answer, Finding, SourceRange
+from harness.gating.output import reports, terminal
+from harness.gating.results.decision import CORRECT, Decision, Section
 from splitbrain_io.console import say
 
 
@@ -21,7 +21,7 @@ def test_all_reports_can_be_read(tmp_path, capsys, text):
         symptom=text,
         proof=text,
         source=f"    1  {text}",
-        places=[Place(text, 1, 1)],
+        places=[SourceRange(text, 1, 1)],
     )
     section = Section(text, CORRECT, Answer(summary=text, findings=[finding]))
     decision = Decision(ref=text, base="", head="", is_dirty=False, command=text, sections=[section])

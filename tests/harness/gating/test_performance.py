@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from harness.comparing.metrics import RESOURCES, parse_tolerances
 from harness.errors import UsageError
-from harness.gating import performance
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.cost_trials import ranked, undecided
-from harness.gating.scenarios import NO_CATCH_UP, Measurements, measure
-from harness.gating.setups import Setup, setups
+from harness.gating.simulated.costs import performance
+from harness.gating.simulated.costs.cost_trials import ranked, undecided
+from harness.gating.simulated.measuring.scenarios import NO_CATCH_UP, Measurements, measure
+from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from tests.text import mentions
@@ -96,7 +96,7 @@ def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reas
 @pytest.mark.parametrize(("stall", "warnings"), [(f"n2 {NO_CATCH_UP}", 0), ("n2 crashed", 1)])
 def test_a_base_that_gets_stuck_is_a_warning_unless_a_node_only_stays_behind(stall, warnings) -> None:
     stuck = Measurements({}, stall, digest=1)
-    setup, pairs = Setup("partition", RunSpec()), {0: (stuck, stuck)}
+    setup, pairs = CostSetup("partition", RunSpec()), {0: (stuck, stuck)}
     trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
     texts = [finding.text for finding in performance._unmeasured([trial])]
     assert len(texts) == warnings

@@ -12,18 +12,18 @@ from msgspec.structs import replace
 
 from benchmarks.detection.attribution import FAULTS, SPEC
 from checkers.result import Anomaly, Result
-from harness.campaigns.journal_entry import Bite
-from harness.campaigns.shared_machine import SharedMachine
+from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.diagnosis.identity import Identity
 from harness.gating.answers import Answer
 from harness.gating.attribution import BASE, CHANGE
-from harness.gating.real import runs as real_runs
-from harness.gating.real.attribution import Attribution
-from harness.gating.real.rare_failures import RUNS_MAX
-from harness.gating.real.repeated_lines import repeated_lines
-from harness.gating.real.runs import Run
-from harness.gating.real.stronger_schedules import stronger_schedules
-from harness.gating.real.subject import Subject
+from harness.gating.real.executing import runs as real_runs
+from harness.gating.real.executing.repeated_lines import repeated_lines
+from harness.gating.real.executing.runs import RealRun
+from harness.gating.real.failures.rare_failures import RUNS_MAX
+from harness.gating.real.failures.repetitions import Attribution
+from harness.gating.real.failures.stronger_schedules import stronger_schedules
+from harness.gating.real.versions.subject import Subject
 from harness.storage import logs
 from nemeses.fault import Fault, Trigger
 from nemeses.schedule import check_faults
@@ -49,7 +49,8 @@ class Scripted:
 
     def execute(self, specs, *_sizes):
         found = [
-            Run(spec, **self.script(BASE if spec.upgrade_from else CHANGE, spec)) for spec in specs.values()
+            RealRun(spec, **self.script(BASE if spec.upgrade_from else CHANGE, spec))
+            for spec in specs.values()
         ]
         self.ended += zip(specs, found, strict=True)
         return found
@@ -83,7 +84,7 @@ def test_a_rare_failure_is_compared_and_reported_where_it_is_frequent(fails):
     attribution, runs = attribution_of(
         lambda version, spec: {"anomalies": [LOST] * (version == CHANGE and fails(spec))}
     )
-    [case] = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    [case] = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert attribution.origin(case) == "new"
     assert fails(case.run.spec)
     searched = [run for name, run in runs.ended if name.startswith("search")]
@@ -98,19 +99,19 @@ def test_a_rare_failure_is_compared_and_reported_where_it_is_frequent(fails):
 
 def test_a_rare_failure_that_a_longer_fault_brings_out_in_the_base_is_old():
     attribution, _ = attribution_of(lambda _, spec: {"anomalies": [LOST] * has_long_pause(spec)})
-    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["old"]
 
 
 def test_a_failure_that_the_base_shows_at_once_ends_the_search():
     attribution, runs = attribution_of(lambda *_: {"anomalies": [LOST]})
-    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["old"]
     assert sum(run.spec.faults != FAULTS for _, run in runs.ended) == 1
 
 
 def test_a_starved_failure_is_made_frequent_too_but_given_up_sooner():
-    starved = Run(SPEC, anomalies=[OUTAGE], is_doubtful=True)
+    starved = RealRun(SPEC, anomalies=[OUTAGE], is_doubtful=True)
     attribution, _ = attribution_of(
         lambda version, spec: {"anomalies": [OUTAGE] * (version == CHANGE and has_long_pause(spec))}
     )
@@ -127,7 +128,7 @@ def test_a_crash_for_another_new_reason_makes_a_schedule_promising_too():
     attribution, runs = attribution_of(
         lambda version, spec: crashed("log not found") if version == CHANGE and has_long_pause(spec) else {}
     )
-    [case] = attribution.examine(Run(SPEC, **crashed("bad checksum")))
+    [case] = attribution.examine(RealRun(SPEC, **crashed("bad checksum")))
     assert attribution.origin(case) == "new"
     assert sum(name.startswith("search") for name, _ in runs.ended) < RUNS_MAX
 
@@ -135,7 +136,7 @@ def test_a_crash_for_another_new_reason_makes_a_schedule_promising_too():
 def test_a_starved_failure_that_recurs_only_in_the_search_is_not_excused():
     once = iter([{"anomalies": [OUTAGE], "is_doubtful": True}])
     attribution, _ = attribution_of(lambda version, _: next(once, {}) if version == CHANGE else {})
-    cases = attribution.examine(Run(SPEC, anomalies=[OUTAGE], is_doubtful=True))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[OUTAGE], is_doubtful=True))
     assert answer_to(attribution, cases).verdict == "unknown"
 
 
@@ -145,11 +146,11 @@ def test_repetitions_that_the_budget_ends_halfway_are_reported():
         return {}
 
     attribution, runs = attribution_of(lambda *_: {})
-    attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
+    attribution.saw_on_base(RealRun(SPEC, anomalies=[LOST]))
     for _ in range(3):
-        attribution.examine(Run(SPEC, anomalies=[LOST]))
+        attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     runs.script = script
-    [finding] = answer_to(attribution, attribution.examine(Run(SPEC, anomalies=[LOST]))).findings
+    [finding] = answer_to(attribution, attribution.examine(RealRun(SPEC, anomalies=[LOST]))).findings
     assert mentions(" ".join(finding.details), "budget", "1 further run")
 
 
@@ -157,7 +158,7 @@ def test_a_rise_is_not_hidden_by_a_schedule_under_which_both_versions_fail():
     attribution, _ = attribution_of(
         lambda version, spec: {"anomalies": [LOST] * (version == CHANGE or spec.faults != FAULTS)}
     )
-    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert list(map(attribution.origin, cases)) == ["new"]
 
 
@@ -168,7 +169,7 @@ def test_a_stronger_schedule_under_which_the_base_fails_excuses_no_failure_of_th
         return {"anomalies": [LOST] * (spec.faults != FAULTS or (version == CHANGE and next(own)))}
 
     attribution, _ = attribution_of(script)
-    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert answer_to(attribution, cases).verdict != "valid"
 
 
@@ -178,7 +179,7 @@ def test_another_failure_that_a_repetition_shows_is_examined_too():
         return {"anomalies": [LOST] * is_lost + [OUTAGE] * has_long_pause(spec)}
 
     attribution, _ = attribution_of(script)
-    [case] = attribution.examine(Run(SPEC, anomalies=[OUTAGE]))
+    [case] = attribution.examine(RealRun(SPEC, anomalies=[OUTAGE]))
     assert (attribution.origin(case), case.failure.sign) == ("new", LOST)
 
 
@@ -190,10 +191,10 @@ def test_an_old_outage_hides_no_new_one_with_another_log_line():
     attribution, _ = attribution_of(
         lambda version, spec: outage("rejecting vote") if version == CHANGE and has_long_pause(spec) else {}
     )
-    attribution.saw_on_base(Run(SPEC, **outage("installing snapshot")))
-    familiar = attribution.examine(Run(SPEC, **outage("installing snapshot")))
+    attribution.saw_on_base(RealRun(SPEC, **outage("installing snapshot")))
+    familiar = attribution.examine(RealRun(SPEC, **outage("installing snapshot")))
     assert list(map(attribution.origin, familiar)) == ["old"]
-    unfamiliar = attribution.examine(Run(SPEC, **outage("rejecting vote")))
+    unfamiliar = attribution.examine(RealRun(SPEC, **outage("rejecting vote")))
     assert list(map(attribution.origin, unfamiliar)) == ["new"]
 
 
@@ -202,10 +203,10 @@ def test_a_reworded_log_line_makes_no_failure_new_and_is_searched_for_once():
     attribution, runs = attribution_of(
         lambda version, spec: outage(lines[version]) if has_long_pause(spec) else {}
     )
-    attribution.saw_on_base(Run(SPEC, **outage(lines[BASE])))
+    attribution.saw_on_base(RealRun(SPEC, **outage(lines[BASE])))
     for is_searched in (True, False):
         runs.ended.clear()
-        cases = attribution.examine(Run(SPEC, **outage(lines[CHANGE])))
+        cases = attribution.examine(RealRun(SPEC, **outage(lines[CHANGE])))
         assert answer_to(attribution, cases).verdict == "valid"
         assert any(name.startswith("search") for name, _ in runs.ended) == is_searched
 
@@ -223,11 +224,11 @@ def test_an_old_failure_gets_no_repetition_while_another_is_undecided():
         return {"anomalies": [OUTAGE]}
 
     attribution, runs = attribution_of(script)
-    attribution.saw_on_base(Run(old, anomalies=[OUTAGE]))
+    attribution.saw_on_base(RealRun(old, anomalies=[OUTAGE]))
     with ThreadPoolExecutor(1) as thread:
-        examined = thread.submit(attribution.examine, Run(old, anomalies=[OUTAGE]))
+        examined = thread.submit(attribution.examine, RealRun(old, anomalies=[OUTAGE]))
         assert old_has_begun.wait(60)
-        attribution.examine(Run(SPEC, anomalies=[LOST]))
+        attribution.examine(RealRun(SPEC, anomalies=[LOST]))
         examined.result()
     is_old = [run.spec.workload == "old" for _, run in runs.ended]
     last_undecided = max(number for number, one in enumerate(is_old) if not one)
@@ -248,11 +249,11 @@ def test_a_schedule_that_both_versions_fail_takes_no_turns_from_one_that_leans()
         return outage("installing snapshot")
 
     attribution, runs = attribution_of(script)
-    attribution.saw_on_base(Run(old, **outage("installing snapshot")))
+    attribution.saw_on_base(RealRun(old, **outage("installing snapshot")))
     with ThreadPoolExecutor(1) as thread:
-        examined = thread.submit(attribution.examine, Run(old, **outage("installing snapshot")))
+        examined = thread.submit(attribution.examine, RealRun(old, **outage("installing snapshot")))
         assert old_has_begun.wait(60)
-        [case] = attribution.examine(Run(SPEC, **outage("rejecting vote")))
+        [case] = attribution.examine(RealRun(SPEC, **outage("rejecting vote")))
         examined.result()
     assert attribution.origin(case) == "new"
     is_old = [run.spec.workload == "old" for _, run in runs.ended]
@@ -263,10 +264,10 @@ def test_a_schedule_that_both_versions_fail_takes_no_turns_from_one_that_leans()
 def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compared():
     attribution, runs = attribution_of(lambda *_: {})
     runs.until = time.monotonic() + 60
-    attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
-    attribution.examine(Run(SPEC, anomalies=[LOST]))
+    attribution.saw_on_base(RealRun(SPEC, anomalies=[LOST]))
+    attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     repeated = len(runs.ended)
-    cases = attribution.examine(Run(SPEC, anomalies=[LOST]))
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert len(runs.ended) == repeated > 0
     [finding] = answer_to(attribution, cases).findings
     assert mentions(" ".join(finding.details), "budget", "1 further run")
@@ -276,7 +277,7 @@ def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compar
 def test_a_base_that_exits_without_an_anomaly_has_not_failed(is_checked, verdict):
     of_base = {"unknown": "the power loss was masked", "is_checked": is_checked}
     attribution, _ = attribution_of(lambda version, _: of_base if version == BASE else {"anomalies": [LOST]})
-    assert answer_to(attribution, attribution.examine(Run(SPEC, anomalies=[LOST]))).verdict == verdict
+    assert answer_to(attribution, attribution.examine(RealRun(SPEC, anomalies=[LOST]))).verdict == verdict
 
 
 @pytest.mark.parametrize(
@@ -289,7 +290,7 @@ def test_a_base_that_exits_without_an_anomaly_has_not_failed(is_checked, verdict
     ],
 )
 def test_a_run_without_a_verdict_counts_only_if_its_history_was_checked(lacking, effective, is_checked):
-    entry = SimpleNamespace(bite={"disk": Bite(effective=effective)})
+    entry = SimpleNamespace(bite={"disk": FaultEffects(effective=effective)})
     results = [Result("valid", "progress"), *(Result("unknown", name) for name in lacking)]
     assert real_runs._is_checked(entry, results) == is_checked
 

@@ -8,27 +8,28 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.campaigns.journal_entry import Bite
-from harness.campaigns.shared_machine import SharedMachine
+from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
-from harness.gating import acceptance, reports
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import BASE, CHANGE
-from harness.gating.change import Change
-from harness.gating.decision import CORRECT, Section
-from harness.gating.deployment import MIXED
-from harness.gating.real import costs
-from harness.gating.real.attribution import Attribution
+from harness.gating.output import reports
+from harness.gating.real.asking import costs
+from harness.gating.real.asking.deployment import Deployments, mixed_exceptions
 from harness.gating.real.bench import Bench
-from harness.gating.real.deployment import Deployments, mixed_exceptions
+from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.questions import RealQuestions
-from harness.gating.real.runs import Run, Runs
-from harness.gating.real.subject import Choices, Subject
-from harness.hunting.preparation import Prepared
-from harness.hunting.space import SearchSpace
+from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.results.decision import CORRECT, Section
+from harness.gating.simulated.upgrades.deployment import MIXED
+from harness.gating.versions import acceptance
+from harness.gating.versions.change import Change
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
-from harness.running.resource_use import Use
+from harness.running.recording.resource_use import Use
 from nemeses.fault import Fault
 from tests.text import mentions
 
@@ -59,7 +60,7 @@ class Scripted:
 
     def execute(self, specs, *_sizes):
         if "search-1" in specs:
-            return list(map(Run, specs.values()))
+            return list(map(RealRun, specs.values()))
         found = list(map(self._run, specs.values()))
         self.ended += found
         return found
@@ -72,7 +73,7 @@ class Scripted:
                 [Fault(start_ms=1, stop_ms=2, family=family, shape=shape, target="all")],
             )
         variants = [fault.shape for fault in spec.faults if fault.family == "upgrade"]
-        return Run(
+        return RealRun(
             spec, **self.script(variants[0] if variants else "base" if spec.upgrade_from else "change")
         )
 
@@ -95,7 +96,7 @@ def failing(**patterns):
 
 
 def attributed(bench, *anomalies, **fields):
-    bench.examine(Run(SPEC, anomalies=anomalies or [LOST], **fields))
+    bench.examine(RealRun(SPEC, anomalies=anomalies or [LOST], **fields))
     answer = Answer(summary="")
     bench.attribution.report(bench.cases, answer)
     return answer
@@ -160,17 +161,17 @@ def test_pairs_that_run_at_once_are_all_counted():
 )
 def test_only_light_pairs_run_at_once(use, pairs):
     runs = Runs(SimpleNamespace(capacity=lambda: 4), Path(), math.inf)
-    ended = [Run(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
+    ended = [RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
     assert runs.pairs_that_fit(ended) == pairs
     starved = {"is_doubtful": True, "entry": ended[0].entry}
-    assert runs.pairs_that_fit([Run(RunSpec(nodes=3, upgrade_from="/"), **starved)]) == 1
-    assert runs.pairs_that_fit([Run(RunSpec(nodes=3), **starved)]) == 2
+    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3, upgrade_from="/"), **starved)]) == 1
+    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3), **starved)]) == 2
 
 
 def test_a_failed_node_that_spins_leaves_room_for_further_pairs():
     runs = Runs(SimpleNamespace(capacity=lambda: 6), Path(), math.inf)
-    spinning = Run(RunSpec(nodes=3), anomalies=[LOST], entry=SimpleNamespace(use=Use(60, 60_000, 1)))
-    passed = Run(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 1, 1)))
+    spinning = RealRun(RunSpec(nodes=3), anomalies=[LOST], entry=SimpleNamespace(use=Use(60, 60_000, 1)))
+    passed = RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 1, 1)))
     assert runs.pairs_that_fit([spinning]) == 2
     assert runs.pairs_that_fit([spinning, passed]) >= 2
 
@@ -190,7 +191,7 @@ def crashed(reason, sign="progress:dead-node"):
 )
 def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, verdict):
     bench = bench_of(failing())
-    bench.attribution.saw_on_base(Run(SPEC, **of_base))
+    bench.attribution.saw_on_base(RealRun(SPEC, **of_base))
     failures = crashed("OSError: disk full")["failures"]
     assert attributed(bench, failures[0].sign, failures=failures).verdict == verdict
 
@@ -198,14 +199,14 @@ def test_a_rare_crash_is_old_only_if_the_base_crashed_for_that_reason(of_base, v
 @pytest.mark.parametrize(("reason", "origin"), [("OSError: disk full", "old"), ("KeyError", "undecided")])
 def test_a_constant_crash_of_the_base_explains_only_itself(reason, origin):
     bench = bench_of(lambda _: crashed("OSError: disk full"))
-    bench.examine(Run(SPEC, **crashed(reason)))
+    bench.examine(RealRun(SPEC, **crashed(reason)))
     assert list(map(bench.attribution.origin, bench.cases)) == [origin]
 
 
 def test_a_crash_whose_reason_varies_is_still_new():
     reasons = map(chr, range(ord("g"), ord("z")))
     bench = bench_of(lambda name: crashed(f"panic {next(reasons) * 5}") if name == "change" else {})
-    bench.examine(Run(SPEC, **crashed("panic")))
+    bench.examine(RealRun(SPEC, **crashed("panic")))
     assert bench.has_new_failure
 
 
@@ -234,7 +235,7 @@ def test_a_line_accepts_a_rare_crash_only_for_its_reason(reason, verdict):
 @pytest.mark.parametrize(("base", "is_elsewhere"), [(".", True), ("L", False)])
 def test_a_finding_says_if_the_base_failed_only_outside_the_repetitions(base, is_elsewhere):
     bench = bench_of(failing(base=base))
-    bench.attribution.saw_on_base(Run(SPEC, anomalies=[LOST]))
+    bench.attribution.saw_on_base(RealRun(SPEC, anomalies=[LOST]))
     answer = attributed(bench)
     [finding] = answer.findings
     assert answer.verdict == "valid"
@@ -340,7 +341,7 @@ def test_a_new_failure_ends_the_other_questions():
 
 @pytest.mark.parametrize("effective", [0, 1])
 def test_the_summary_names_skipped_runs_and_partitions_without_effect(effective):
-    entry = SimpleNamespace(bite={"partition": Bite(effective=effective, ineffective=1)})
+    entry = SimpleNamespace(bite={"partition": FaultEffects(effective=effective, ineffective=1)})
     deployments = Deployments(bench_of(lambda _: {"entry": entry}))
     deployments.run(inquiry())
     summary = deployments.answer([]).summary
@@ -353,7 +354,7 @@ def test_only_the_exceptions_of_mixed_clusters_are_reported(tmp_path):
         (node := tmp_path / name / "nodes/n0").mkdir(parents=True)
         traces = (f'Traceback (most recent call last):\n  File "a.py", line 1\n{error}\n' for error in errors)
         (node / "stderr.log").write_text("".join(traces))
-        return [Run(SPEC, tmp_path / name)]
+        return [RealRun(SPEC, tmp_path / name)]
 
     mixed = logging("mixed", "KeyError: 'term'", "EOFError: closed", "KeyError: 'term'")
     [finding] = mixed_exceptions(mixed, logging("alone", "EOFError: closed"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.gating.change import Change
+from harness.gating.versions.change import Change
 from harness.planning import versions
 from tests.harness.gating.projects import git
 

@@ -15,12 +15,12 @@ import pytest
 
 from harness.cli.init_templates import FILES
 from harness.errors import UsageError
-from harness.gating import diff
-from harness.gating.change import Change
-from harness.gating.real.subject import Choices
+from harness.gating.real.versions.subject import Choices
 from harness.gating.recording import recorded
-from harness.gating.restoring import restored
+from harness.gating.results import diff
 from harness.gating.scope import scope_of
+from harness.gating.versions.change import Change
+from harness.gating.versions.restoring import restored
 from harness.planning.fields import HUNT, resolve
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

@@ -8,11 +8,11 @@ from unittest.mock import AsyncMock
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.real.runtime_runs import runtime_runs
-from harness.hunting.space import SearchSpace
+from harness.gating.real.asking.runtime_runs import runtime_runs
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.large_values import with_large_values
+from harness.running.clients.large_values import with_large_values
 from harness.running.run import execute
 from harness.storage.provenance import PACKAGES
 from nodes.request_limits import BYTES_MAX, rejection

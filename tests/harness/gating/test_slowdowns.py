@@ -3,11 +3,11 @@
 import pytest
 
 from checkers.history import Op
-from harness.gating import acceptance
-from harness.gating.acceptance import Acceptance
-from harness.gating.cost_trials import WORSE, Result, ranked
-from harness.gating.rejections import new_rejections, responses
-from harness.gating.slowdowns import slowdowns
+from harness.gating.simulated.costs.cost_trials import WORSE, Result, ranked
+from harness.gating.simulated.costs.slowdowns import slowdowns
+from harness.gating.simulated.measuring.rejections import new_rejections, responses
+from harness.gating.versions import acceptance
+from harness.gating.versions.acceptance import Acceptance
 from tests.text import mentions
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.gating.real.source_lines import changed_lines, go_functions, language_of
+from harness.gating.real.changed_lines.source_lines import changed_lines, go_functions, language_of
 
 BEFORE = """\
 int store(int value) {

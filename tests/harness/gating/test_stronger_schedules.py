@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from benchmarks.detection.attribution import SPEC
-from harness.gating.real.stronger_schedules import stronger_schedules
+from harness.gating.real.failures.stronger_schedules import stronger_schedules
 from nemeses.crash_points import CRASH_AT, KILL, RECOVERY, SERVICE
 from nemeses.fault import Fault
 from nemeses.schedule import check_faults

@@ -7,11 +7,14 @@ from pathlib import Path
 import pytest
 
 from benchmarks.detection.gate import amber_rows
-from harness.gating import deployment, reports, skipped, terminal, timing
-from harness.gating.answers import Answer, Finding, Place, joined, numbered_lines
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
-from harness.hunting.simulated_scheduler import SimulatedScheduler
-from harness.hunting.space import search_space
+from harness.gating.answers import Answer, Finding, SourceRange, joined, numbered_lines
+from harness.gating.output import reports, terminal
+from harness.gating.results import skipped
+from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
+from harness.gating.simulated.coverage import timing
+from harness.gating.simulated.upgrades import deployment
+from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
+from harness.hunting.search_space.space import search_space
 from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from tests.golden import assert_golden, screen_lines
@@ -28,7 +31,7 @@ STALE = Finding(
     symptom="Stale read: on key 0, a read returned an older value than an earlier response had confirmed.",
     proof="Cause: the change to Node.read (kv.py:11-19).",
     details=["Cause: the change to Node.read (kv.py:11-19)."],
-    places=[Place("kv.py", 11, 19)],
+    places=[SourceRange("kv.py", 11, 19)],
     source="\n".join(f"{line:>5}  step({line})" for line in range(11, 20)),
     run="run",
 )
@@ -122,7 +125,7 @@ def test_no_weakness_and_no_edit_to_a_check_is_left_out():
 def test_adjacent_lines_keep_their_indentation(tmp_path):
     file = tmp_path / "core.py"
     file.write_text("    if a:\n        return\n    b()\n    c()\n")
-    places = joined([Place(str(file), line, line) for line in (1, 2, 4)])
+    places = joined([SourceRange(str(file), line, line) for line in (1, 2, 4)])
     assert numbered_lines(places).splitlines() == ["    1  if a:", "    2      return", "    4  c()"]
 
 

@@ -8,15 +8,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.campaigns.journal_entry import Bite
-from harness.gating import acceptance, summary, terminal
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding
-from harness.gating.decision import CORRECT, Decision, Section
-from harness.gating.real import syncs
-from harness.gating.real.runs import Run
-from harness.gating.real.subject import Subject
-from harness.gating.real.sync_counts import Operation, Step, counted, missing_syncs, operations_of
-from harness.hunting.space import SearchSpace
+from harness.gating.output import summary, terminal
+from harness.gating.real.asking import syncs
+from harness.gating.real.asking.sync_counts import Operation, SyncStep, counted, missing_syncs, operations_of
+from harness.gating.real.executing.runs import RealRun
+from harness.gating.real.versions.subject import Subject
+from harness.gating.results.decision import CORRECT, Decision, Section
+from harness.gating.versions import acceptance
+from harness.hunting.search_space.space import SearchSpace
 from harness.live.faults.file_log import FILE
 from harness.planning.spec import RunSpec
 from tests.harness.gating import projects
@@ -27,7 +28,7 @@ project = projects.project
 REPLACE = "create a.new; write a.new; sync a.new; rename a.new a; sync .;"
 WITHOUT_DIRECTORY = REPLACE.replace("sync .;", "")
 WITHOUT_FILE = REPLACE.replace("sync a.new;", "")
-RENAME = Step("rename a.new", ".")
+RENAME = SyncStep("rename a.new", ".")
 TABLE = "create 1.db; write 1.db; sync 1.db; delete 1.db;"
 SERVER = (Path(__file__).parents[1] / "live/toy/saved_set.py").read_text()
 
@@ -41,7 +42,7 @@ def lines(script: str) -> list[dict]:
     return found
 
 
-def missing(base: str, change: str) -> list[Step]:
+def missing(base: str, change: str) -> list[SyncStep]:
     counts = [counted(Operation(**line) for line in lines(script)) for script in (base, change)]
     return list(missing_syncs([tuple(counts)]))
 
@@ -50,16 +51,16 @@ def missing(base: str, change: str) -> list[Step]:
     ("base", "change", "step"),
     [
         (3 * REPLACE, 3 * WITHOUT_DIRECTORY, RENAME),
-        (3 * REPLACE, 3 * WITHOUT_FILE, Step("write a.new", "a.new")),
+        (3 * REPLACE, 3 * WITHOUT_FILE, SyncStep("write a.new", "a.new")),
         (REPLACE + "create b; sync .", WITHOUT_DIRECTORY + "create b; sync .", RENAME),
         (REPLACE + "start; sync .", WITHOUT_DIRECTORY + "start; sync .", RENAME),
         (
             3 * "write db; sync db; write db; sync db;",  # data
             3 * "write db; write db; sync db;",  # data
-            Step("write db", "db"),
+            SyncStep("write db", "db"),
         ),
-        (9 * TABLE, 8 * TABLE + TABLE.replace("sync 1.db;", ""), Step("write #.db", "#.db")),
-        ("sync log; write log; sync log", "write log; sync log", Step("start", "log")),  # data
+        (9 * TABLE, 8 * TABLE + TABLE.replace("sync 1.db;", ""), SyncStep("write #.db", "#.db")),
+        ("sync log; write log; sync log", "write log; sync log", SyncStep("start", "log")),  # data
     ],
     ids=["directory", "file", "another-step", "next-start", "one-of-two", "one-file-of-many", "at-start"],
 )
@@ -149,8 +150,8 @@ def compare(tmp_path, monkeypatch):
             (node := tmp_path / str(number) / name / "nodes/n0").mkdir(parents=True)
             script = scripts.get(name, [""])[: number + 1][-1]
             (node / FILE).write_text("".join(json.dumps(line) + "\n" for line in lines(script)) + '{"ve')
-            entry = SimpleNamespace(bite={"step": Bite(effective=1)})
-            ended.append(Run(spec, node.parents[1], entry=entry, **({} if name in scripts else aimed)))
+            entry = SimpleNamespace(bite={"step": FaultEffects(effective=1)})
+            ended.append(RealRun(spec, node.parents[1], entry=entry, **({} if name in scripts else aimed)))
             return ended[-1]
 
         bench = Mock(subject=Subject(spec, "/"), prepared=SimpleNamespace(space=space), has_failed=False)

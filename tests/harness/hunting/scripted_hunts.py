@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.hunting import preparation, trials
-from harness.hunting.preparation import Prepared
-from harness.hunting.space import SearchSpace
-from harness.hunting.trials import Trials
+from harness.hunting.preparing import preparation, workload_trials
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.preparing.workload_trials import Trials
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
-from harness.running.resource_use import Use
+from harness.running.recording.resource_use import Use
 from tests.command_line import Call
 
 CLIENT = """
@@ -48,7 +48,7 @@ SPACE = SearchSpace(BASE, ["lww-register", "register", "txn-list-append", "g-set
 def client(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     del call  # it changes the directory
     Path("db.py").write_text(CLIENT)
-    monkeypatch.setattr(trials, "TRIAL_S", 0.1)
+    monkeypatch.setattr(workload_trials, "TRIAL_S", 0.1)
 
 
 def hunted(

@@ -8,14 +8,14 @@ import pytest
 from msgspec.structs import replace
 from rich.console import Console
 
-from harness.campaigns.jobs import Job, blank
-from harness.hunting.application_scheduler import ApplicationScheduler
+from harness.campaigns.executing.jobs import Job, blank
 from harness.hunting.display import HuntProgress
-from harness.hunting.preparation import Prepared
-from harness.hunting.scheduler import Bounds
-from harness.hunting.service_runs import CALLS_MAX, grouped, service_run
-from harness.hunting.services import aimed
-from harness.hunting.space import SearchSpace
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.recipes.real.service_runs import CALLS_MAX, grouped, service_run
+from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
+from harness.hunting.scheduling.scheduler import Bounds
+from harness.hunting.search_space.service_faults import aimed
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.timeouts import allowance_s
 from splitbrain._api import spec_of

@@ -5,11 +5,11 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.real.deployment import NEW_LAGS, OLD_LAGS, catch_up_runs
-from harness.hunting import bare_quorums
-from harness.hunting.bare_quorums import Handover
-from harness.hunting.recipe import Draft
-from harness.hunting.space import SearchSpace
+from harness.gating.real.asking.deployment import NEW_LAGS, OLD_LAGS, catch_up_runs
+from harness.hunting.recipes.real import bare_quorums
+from harness.hunting.recipes.real.bare_quorums import Handover
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

@@ -5,14 +5,14 @@ from msgspec.structs import replace
 
 from checkers.history import Op
 from harness.errors import UsageError
-from harness.hunting import expiry_runs, growth
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.large_value_trial import obstacle_in
-from harness.hunting.real_recipes import RECIPES, due_runs
-from harness.hunting.real_state import RealState
-from harness.hunting.recipe import Draft
-from harness.hunting.run_length import Expiry
-from harness.hunting.space import never_generated, search_space
+from harness.hunting.preparing.large_value_trial import obstacle_in
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.real import expiry_runs, growth
+from harness.hunting.recipes.real.table import RECIPES, due_runs
+from harness.hunting.recipes.real_state import RealState
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.search_space.run_length import Expiry
+from harness.hunting.search_space.space import never_generated, search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.faults import faults
-from harness.campaigns.hunt_coverage import POINT_FAULTS, ShortRuns
+from harness.campaigns.results.hunt_coverage import POINT_FAULTS, ShortRuns
 from harness.hunting.display import lines
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_dense_run import dense_run
-from harness.hunting.space import search_space, tried
+from harness.hunting.recipes.simulated.dense_runs import dense_run
+from harness.hunting.search_space.space import search_space, tried
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.fields import HUNT, resolve
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec

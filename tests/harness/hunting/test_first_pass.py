@@ -6,11 +6,11 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.journal_entry import Bite
+from harness.campaigns.results.journal_entry import FaultEffects
 from harness.campaigns.runner import read_state
-from harness.hunting import first_pass, sweeps
-from harness.hunting.real_state import PassRun, RealState
-from harness.hunting.space import search_space
+from harness.hunting.recipes.real import first_pass, sweeps
+from harness.hunting.recipes.real_state import PassRun, RealState
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -108,9 +108,9 @@ def test_the_pass_keeps_the_users_faults_and_time(time_limit):
 
 def test_the_faults_after_a_failure_get_another_run():
     waiting = []
-    progress = first_pass.Progress(SPACE, waiting)
+    progress = first_pass.FirstPassProgress(SPACE, waiting)
     progress.begin(0)
-    progress.end(Mock(number=0, shapes={"kill:all": Bite(1), "kill:leader": Bite(unfired=1)}))
+    progress.end(Mock(number=0, shapes={"kill:all": FaultEffects(1), "kill:leader": FaultEffects(unfired=1)}))
     assert waiting[0] == PassRun("g-set", ("partition:isolated-leader", "kill:leader"))
     assert progress.tried == 1
 
@@ -128,7 +128,9 @@ def test_a_starved_sweep_is_confirmed_with_the_crashes_that_it_chose(call, monke
     side_by_side(monkeypatch, starved=0.9)
     made = install(monkeypatch, lambda _: "invalid", lambda _: ("progress", "slow-recovery"))
     space = replace(WIDE, nemesis=[sweeps.KILLS])
-    monkeypatch.setattr("harness.campaigns.side_by_side.SideBySide.end", Mock(side_effect=[True, False]))
+    monkeypatch.setattr(
+        "harness.campaigns.executing.cluster_concurrency.SideBySide.end", Mock(side_effect=[True, False])
+    )
     assert hunted(call, monkeypatch, "--runs=1", "--clusters=1", space=space)[0] == 1
     assert [(spec.nemesis, spec.faults) for spec in made] == [([sweeps.KILLS], []), ([], played)]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.space import SearchSpace, search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.search_space.space import SearchSpace, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 import splitbrain
 from harness.campaigns.runner import read_state
 from harness.errors import UsageError
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from nemeses.registry import FAMILIES, SIMULATED
@@ -33,7 +33,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # code coverage is measured on one more run, which need not be long
-    monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", sized(short_run, drawn))
+    monkeypatch.setattr("harness.hunting.simulating.execute_short_runs.drawn", sized(short_run, drawn))
     called = call("hunt", "--runs", "4", "--short-runs", "10", "--seed", "1", "--jobs", "1", "-v")
     assert called.code == 0, called
     state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
@@ -143,7 +143,9 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
         raise KeyboardInterrupt
 
     install(monkeypatch, lambda _: "valid")
-    monkeypatch.setattr("harness.hunting.simulated_scheduler.SimulatedScheduler.new_work", interrupt)
+    monkeypatch.setattr(
+        "harness.hunting.scheduling.simulated_scheduler.SimulatedScheduler.new_work", interrupt
+    )
     called = call("hunt", "--seed", "1", "--jobs", "1", "--runs", "5")
     assert mentions(called.out, "interrupted", "1 run", "no failures")
     state = read_state(newest("hunt-raft"))

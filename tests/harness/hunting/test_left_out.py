@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.hunting.space import SearchSpace, never_generated, search_space, tried
+from harness.hunting.search_space.space import SearchSpace, never_generated, search_space, tried
 from harness.limitations import Effect, Kind, Limitation, having
 from harness.live import remedies
 from harness.live.faults import faketime, lazyfs
@@ -106,7 +106,7 @@ def test_no_package_helps_a_program_that_bypasses_libfaketime(hunt, tmp_path):
 
 
 def test_a_machine_that_can_never_inject_a_fault_gets_a_note(hunt, monkeypatch):
-    monkeypatch.setattr("harness.hunting.missing_faults.is_linux", lambda: False)
+    monkeypatch.setattr("harness.hunting.search_space.missing_faults.is_linux", lambda: False)
     space = hunt()
     assert weakness(space) is None
     assert any("partition" in note.names for note in never_generated(space))

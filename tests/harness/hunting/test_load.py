@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.load import CONTENTION, HEAVY_RATE, UNLIMITED_RATE, contended
+from harness.hunting.search_space.load import CONTENTION, HEAVY_RATE, UNLIMITED_RATE, contended
 from harness.planning.random_streams import Streams
 from tests.harness.campaigns.fakes import install, side_by_side
 from tests.harness.hunting.scripted_hunts import BASE, SPACE, client, hunted  # noqa: F401

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.hunting import trials
-from harness.hunting.preparation import prepare
-from harness.hunting.space import never_generated
+from harness.hunting.preparing import workload_trials
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.search_space.space import never_generated
 from harness.live.faults import lazyfs
 from harness.planning.spec import RunSpec
 
@@ -31,7 +31,7 @@ for line in sys.stdin:
 
 @pytest.fixture
 def hunt(tmp_path, monkeypatch):
-    monkeypatch.setattr(trials, "TRIAL_S", 0.5)
+    monkeypatch.setattr(workload_trials, "TRIAL_S", 0.5)
     (node := tmp_path / "node.py").write_text(NODE)
     node.chmod(0o755)
 

@@ -5,16 +5,17 @@ import yaml
 
 from benchmarks.detection.needed.experiments import kind_of, needs_recipe
 from benchmarks.earlier import ROOT
-from harness.gating.resources.long_runs import ABSENCE, BOUNDED, GROWING
-from harness.gating.resources.troubles import TROUBLES
-from harness.gating.scenarios import SCENARIOS
-from harness.hunting import generate_long_run, short_recipes
+from harness.gating.simulated.measuring.long_runs import ABSENCE, BOUNDED, GROWING
+from harness.gating.simulated.measuring.scenarios import SCENARIOS
+from harness.gating.simulated.measuring.stress_faults import TROUBLES
+from harness.hunting.recipes import long_runs
+from harness.hunting.recipes.simulated import table
 from harness.planning.spec import RunSpec
 
 
 def test_every_recipe_and_scenario_is_listed_once():
     parts = yaml.safe_load((ROOT / "benchmarks/detection/needed/cases.yaml").read_text())
-    recipes = [recipe.name for recipe in (*short_recipes.RECIPES, *generate_long_run.RECIPES)]
+    recipes = [recipe.name for recipe in (*table.RECIPES, *long_runs.RECIPES)]
     scenarios = {*SCENARIOS, GROWING, BOUNDED, ABSENCE, *map(kind_of, TROUBLES)}
     assert sorted(name for part in parts.values() for name in part) == sorted([*recipes, *scenarios])
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.hunting import generate_dense_run, generate_stepped_run
+from harness.hunting.recipes.simulated import dense_runs, stepped_runs
 from harness.planning.random_streams import Streams
 from tests.command_line import Call
 from tests.text import mentions
@@ -27,7 +27,7 @@ def test_a_protocol_without_cas_is_hunted(call: Call) -> None:
 
 def test_the_reason_why_a_run_could_not_start_is_printed(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("plain.py").write_text(WITHOUT_CAS)
-    monkeypatch.setattr(generate_stepped_run, "conflicting_options", lambda *_: {"cas_percent": 30})
+    monkeypatch.setattr(stepped_runs, "conflicting_options", lambda *_: {"cas_percent": 30})
     called = call(*HUNT.split())
     assert called.code == 254
     assert mentions(called.err, "sends cas", "plain.py")
@@ -47,8 +47,6 @@ def test_no_mix_turns_on_a_missing_request(name: str, unused: set[str]) -> None:
 
     def drawn(requests: frozenset[str]) -> set[str]:
         streams = (Streams(seed).stream("mix") for seed in range(10))
-        return {
-            option for s in streams for option in generate_dense_run.conflicting_options(s, name, requests)
-        }
+        return {option for s in streams for option in dense_runs.conflicting_options(s, name, requests)}
 
     assert drawn(least.union(workload.requests, *workload.extras)) - drawn(least) == unused

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting import pairs
-from harness.hunting.recipe import Draft
-from harness.hunting.space import SearchSpace
+from harness.hunting.recipes.real import pairs
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.search_space.space import SearchSpace
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

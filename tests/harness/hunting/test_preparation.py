@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli.init_templates import PROTOCOL
-from harness.hunting.preparation import prepare
+from harness.hunting.preparing.preparation import prepare
 from harness.planning.spec import RunSpec
 
 REJECTING = """

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space, tried
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space, tried
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

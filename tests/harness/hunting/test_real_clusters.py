@@ -11,15 +11,16 @@ import pytest
 
 from checkers.history import Op
 from checkers.result import Verdict
-from harness.campaigns.failover_trial import FailoverTrial, Recovery
-from harness.campaigns.recovery_calibration import NO_FAILOVER_S
+from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery
+from harness.campaigns.calibration.recovery_time import NO_FAILOVER_S
 from harness.errors import UsageError
-from harness.hunting import first_pass, preparation, trials
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.preparation import prepare
-from harness.hunting.run_length import Expiry, with_granted_ttl
-from harness.hunting.space import SearchSpace, calibrated, search_space
-from harness.hunting.trials import Trials
+from harness.hunting.preparing import preparation, workload_trials
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.preparing.workload_trials import Trials
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.real import first_pass
+from harness.hunting.search_space.run_length import Expiry, with_granted_ttl
+from harness.hunting.search_space.space import SearchSpace, calibrated, search_space
 from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError
 from harness.planning.fields import TEST, resolve
@@ -45,7 +46,7 @@ def test_only_a_system_that_fails_over_loses_a_node_for_good(found: Recovery, si
 
 @pytest.mark.nightly
 def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(trials, "SLOW_START_S", 0.0)
+    monkeypatch.setattr(workload_trials, "SLOW_START_S", 0.0)
     base, steps = msgspec.structs.replace(BASE, nodes=1, recovery_s=None), list[str]()
     prepared = prepare(base, on_step=steps.append)
     assert Path("starts").read_text().split() == ["1-0o711", "2-0o711"], "one start, and its restart"
@@ -53,7 +54,7 @@ def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.M
     assert prepared.space.base.recovery_s
     assert steps[1:3] == ["starting a cluster", "trying g-set without faults"]
     assert prepared.trials.pending == ["g-counter", "pn-counter", "lww-register"]
-    later = trials.try_pending(base, prepared.trials, 600)
+    later = workload_trials.try_pending(base, prepared.trials, 600)
     assert (later.pending, later.served[-1]) == ([], "lww-register")
     assert Path("starts").read_text().count("1-") == 3, "a failure counts only on a new cluster"
     assert mentions(later.left_out["g-counter"], "KeyError", "__splitbrain__", "workloads")
@@ -69,13 +70,13 @@ def test_clients_wait_longer_for_a_system_that_was_slow_in_its_trial(
     monkeypatch.setattr(preparation, "prepare", lambda *_, **__: prepared)
     made = install(monkeypatch, lambda _: "valid")
     called = call("hunt", "--system", "slow.py", "--runs", "4", "--clusters", "1")
-    assert {spec.op_timeout for spec in made} == {trials.PATIENCE_S_MAX}, called
+    assert {spec.op_timeout for spec in made} == {workload_trials.PATIENCE_S_MAX}, called
 
 
 def test_a_hunt_gives_the_whole_reason_for_unknown_verdicts(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.journal_entry.BRIEF_MAX", 20)
+    monkeypatch.setattr("harness.campaigns.results.journal_entry.BRIEF_MAX", 20)
     install(monkeypatch, lambda _: "unknown")
     _, out = hunted(call, monkeypatch, "--runs", "1", "--clusters", "1")
     assert any(mentions(line, "unknown, such as", "because") for line in out.splitlines()), out
@@ -120,7 +121,7 @@ def test_a_hunt_without_time_still_finds_one_workload() -> None:
 
 
 def test_a_hunt_defers_the_trials_that_its_first_runs_do_not_need(monkeypatch):
-    monkeypatch.setattr(trials, "TRIAL_S", 0.5)
+    monkeypatch.setattr(workload_trials, "TRIAL_S", 0.5)
     prepared = prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic() + 3600, defers=True)
     assert prepared.space.workloads == ["register", "g-set"]
     assert "lww-register" in prepared.trials.pending
@@ -129,7 +130,7 @@ def test_a_hunt_defers_the_trials_that_its_first_runs_do_not_need(monkeypatch):
 
 @pytest.mark.parametrize("obstacle", ["", "integers only"])
 def test_large_values_that_are_tried_later_join_the_hunt(call, monkeypatch, obstacle):
-    monkeypatch.setattr("harness.hunting.large_value_trial.obstacle", lambda *_: obstacle)
+    monkeypatch.setattr("harness.hunting.preparing.large_value_trial.obstacle", lambda *_: obstacle)
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
     code, out = hunted(call, monkeypatch, "--runs", "40", "--clusters", "1", large_values_s=30.0)
@@ -145,7 +146,7 @@ def test_preparation_ends_with_the_overtime(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_workloads_that_are_tried_later_join_the_hunt(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     found = Trials(pending=[], served=[*SPACE.workloads, "g-counter"])
-    monkeypatch.setattr("harness.hunting.real_scheduler.try_pending", lambda *_: found)
+    monkeypatch.setattr("harness.hunting.scheduling.real_scheduler.try_pending", lambda *_: found)
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
     code, out = hunted(call, monkeypatch, "--runs", "30", "--clusters", "1", pending=("g-counter",))
@@ -164,7 +165,8 @@ def test_a_run_that_was_too_short_for_its_leases_is_followed_by_a_longer_one(
         Op(6, 9 * 10**10, 2, "fail", "grant", 1),
     ]
     monkeypatch.setattr(
-        "harness.hunting.real_scheduler.read", lambda path: history if "-lease-" in str(path) else history[:0]
+        "harness.hunting.scheduling.real_scheduler.read",
+        lambda path: history if "-lease-" in str(path) else history[:0],
     )
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")

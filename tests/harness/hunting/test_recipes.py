@@ -6,17 +6,17 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
+from harness.campaigns.executing.cluster_concurrency import saturates
 from harness.campaigns.runner import read_state
-from harness.campaigns.side_by_side import saturates
 from harness.hunting.display import HuntProgress
-from harness.hunting.generate_long_run import long_run
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.preparation import Prepared
-from harness.hunting.real_scheduler import RealScheduler
-from harness.hunting.recipe import Draft, Recipe, generate
-from harness.hunting.scheduler import Bounds, Goal
-from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import SearchSpace, search_space
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.recipes.long_runs import long_run
+from harness.hunting.recipes.recipe import Draft, Recipe, generate
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.table import RECIPES
+from harness.hunting.scheduling.real_scheduler import RealScheduler
+from harness.hunting.scheduling.scheduler import Bounds, Goal
+from harness.hunting.search_space.space import SearchSpace, search_space
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from splitbrain_io.console import console

@@ -10,13 +10,14 @@ from msgspec.structs import replace
 
 from checkers.history import Op, read
 from checkers.result import Anomaly, Result, Verdict
-from harness.campaigns.failover_trial import Recovery, faults
-from harness.campaigns.leads import Lead
-from harness.campaigns.recovery_calibration import NO_FAILOVER_S, planned_s
+from harness.campaigns.calibration.failover_trial import Recovery, faults
+from harness.campaigns.calibration.observed_failures import ObservedFailure
+from harness.campaigns.calibration.recovery_time import NO_FAILOVER_S, planned_s
 from harness.cli.init_templates import PROTOCOL
-from harness.hunting import retries, trials
-from harness.hunting.preparation import prepare
-from harness.hunting.space import SearchSpace, calibrated, search_space
+from harness.hunting.preparing import workload_trials
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.scheduling import retries
+from harness.hunting.search_space.space import SearchSpace, calibrated, search_space
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
 from tests.harness.campaigns.fakes import install, side_by_side
@@ -54,7 +55,7 @@ for line in sys.stdin:
 def client(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     del call  # it changes the directory
     Path("db.py").write_text(CLIENT)
-    monkeypatch.setattr(trials, "TRIAL_S", 0.3)
+    monkeypatch.setattr(workload_trials, "TRIAL_S", 0.3)
 
 
 def stalled_space() -> SearchSpace:
@@ -105,7 +106,7 @@ def test_a_slow_cluster_that_loses_data_still_fails(call: Call, monkeypatch: pyt
 def test_a_failure_that_stays_open_does_not_pass(
     call: Call, monkeypatch: pytest.MonkeyPatch, is_proof: bool, verdict: Verdict, code: int
 ) -> None:
-    space = replace(SPACE, leads=[Lead(why="a stale read", spec=BASE, is_proof=is_proof)])
+    space = replace(SPACE, leads=[ObservedFailure(why="a stale read", spec=BASE, is_proof=is_proof)])
     install(monkeypatch, lambda spec: "valid" if spec.nemesis else verdict)
     found, out = hunted(call, monkeypatch, "--runs", "4", "--clusters", "1", space=space)
     assert (found, mentions(out, "unconfirmed", "stale")) == (code, code == 2), out
@@ -155,7 +156,10 @@ def test_a_failure_that_was_just_shown_is_not_unconfirmed(
     call: Call, monkeypatch: pytest.MonkeyPatch, second: str, is_open: bool
 ) -> None:
     anomalies = [Anomaly("invariant-violated", data={"invariant": name}) for name in ("durable", second)]
-    leads = [Lead(why="odd", spec=BASE, results=[Result("invalid", "invariants", [a])]) for a in anomalies]
+    leads = [
+        ObservedFailure(why="odd", spec=BASE, results=[Result("invalid", "invariants", [a])])
+        for a in anomalies
+    ]
     install(monkeypatch, lambda _: "invalid", lambda _: ("invariants", "invariant-violated"))
     code, out = hunted(call, monkeypatch, "--first", "--clusters", "1", space=replace(SPACE, leads=leads))
     assert (code, "unconfirmed" in out, "omit --first" in out) == (1, is_open, is_open), out

@@ -4,16 +4,16 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.history import Op
-from harness.campaigns.failover_trial import Recovery, writers_in
-from harness.hunting import first_pass, pairs
+from harness.campaigns.calibration.failover_trial import Recovery, writers_in
 from harness.hunting.display import HuntProgress
-from harness.hunting.preparation import Prepared
-from harness.hunting.real_recipes import OF_A_GATE, PAIRS_AFTER
-from harness.hunting.real_scheduler import RealScheduler
-from harness.hunting.recipe import Draft
-from harness.hunting.roles import roles, roles_for
-from harness.hunting.scheduler import Bounds
-from harness.hunting.space import SearchSpace, calibrated, tried, with_writers
+from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.recipes.real import first_pass, pairs
+from harness.hunting.recipes.real.table import OF_A_GATE, PAIRS_AFTER
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.scheduling.real_scheduler import RealScheduler
+from harness.hunting.scheduling.scheduler import Bounds
+from harness.hunting.search_space.roles import roles, roles_for
+from harness.hunting.search_space.space import SearchSpace, calibrated, tried, with_writers
 from harness.planning.random_streams import Streams
 from harness.planning.system_registry import with_groups
 from splitbrain_io.console import console

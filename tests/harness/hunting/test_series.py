@@ -5,8 +5,8 @@ import pickle
 import msgspec
 import pytest
 
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.space import search_space
+from harness.hunting.search_space.space import search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

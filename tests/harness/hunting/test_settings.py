@@ -9,14 +9,14 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.edits import edits
-from harness.gating.read_settings import read_settings
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_short_run import short_run, usual_short_run
-from harness.hunting.recipe import Draft, generate
-from harness.hunting.settings import default_settings, varied_settings
-from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import search_space, tried
+from harness.gating.simulated.failures.read_settings import read_settings
+from harness.gating.versions.edits import edits
+from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.short_runs import short_run, usual_short_run
+from harness.hunting.recipes.simulated.table import RECIPES
+from harness.hunting.search_space.space import search_space, tried
+from harness.hunting.search_space.varied_settings import default_settings, varied_settings
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from nodes.description import builder

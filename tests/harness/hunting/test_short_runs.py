@@ -8,13 +8,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.campaigns.hunt_coverage import ranges
-from harness.hunting import code_coverage
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.recipe import Generated
-from harness.hunting.space import SearchSpace, measured, search_space
+from harness.campaigns.results.hunt_coverage import ranges
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.recipe import Generated
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import SearchSpace, measured, search_space
+from harness.hunting.simulating import code_coverage
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
@@ -110,7 +110,7 @@ def few_terms(cores):
 def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
     register(monkeypatch, invariants=(few_terms,))
     monkeypatch.setattr(
-        "harness.hunting.simulated_scheduler.long_run",
+        "harness.hunting.scheduling.simulated_scheduler.long_run",
         lambda space, *_: Generated("faults", msgspec.structs.replace(space.base, time_limit=1.0)),
     )
     called = call(
@@ -143,7 +143,7 @@ class Picky(Raft):
 def test_coverage_names_what_no_run_executed(monkeypatch):
     register(monkeypatch, build=made(Picky))
     space = search_space(RunSpec(system="mine"))
-    monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", short_run)
+    monkeypatch.setattr("harness.hunting.simulating.execute_short_runs.drawn", short_run)
     result = batch(space, range(sized(1, 3)), measure=True)
     code = code_coverage.analysed(code_coverage.sources(space), result.arcs, result.measured)
     [place] = [place for place in code.unreached if place.function == "Picky.handle"]

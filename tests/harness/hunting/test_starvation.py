@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.campaigns import starvation
-from harness.campaigns.side_by_side import RECENT, SideBySide
-from harness.hunting.scheduler import Scheduler
-from harness.running.resource_use import Use
+from harness.campaigns.executing.cluster_concurrency import RECENT, SideBySide
+from harness.campaigns.results import starvation
+from harness.hunting.scheduling.scheduler import Scheduler
+from harness.running.recording.resource_use import Use
 from tests.harness.campaigns.fakes import install, is_alone, side_by_side
 from tests.harness.hunting.scripted_hunts import client, hunted  # noqa: F401
 from tests.text import mentions
@@ -47,7 +47,7 @@ def test_other_programs_are_blamed_only_for_their_own_load(monkeypatch, own_s, i
 
 
 def test_the_number_of_clusters_follows_the_runs_that_get_a_verdict(monkeypatch):
-    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 1.0)
+    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 1.0)
     clusters = SideBySide(None, Use(10, 0.1, 1))
     limits = []
     for spoiled in [True] * 4 + [False] * RECENT:

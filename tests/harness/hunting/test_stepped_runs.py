@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.diagnosis.severity import signs
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.generate_stepped_run import DEPARTURES, stepped_run
-from harness.hunting.recipe import Draft
-from harness.hunting.space import search_space
+from harness.diagnosis.severity import signatures
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.stepped_runs import DEPARTURES, stepped_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -23,7 +23,7 @@ def generated(space, seed):
 def anomalies(spec):
     recording = Recording(make_plan(spec), None)
     recording.make(None)
-    return set(signs(recording.results()))
+    return set(signatures(recording.results()))
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from checkers.liveness.quorums import allowance_s
-from harness.diagnosis.severity import signs
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.recipe import Draft, Recipe, generate
-from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import never_generated, search_space
+from harness.diagnosis.severity import signatures
+from harness.hunting.recipes.recipe import Draft, Recipe, generate
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.table import RECIPES
+from harness.hunting.search_space.space import never_generated, search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -44,7 +44,7 @@ def recorded(spec):
 @pytest.mark.parametrize("system", ["raft", "fleet", "bft", "fleet-bft"])
 def test_a_protocol_serves_large_values_on_slow_links(system):
     for spec in strained(system, sized(1, 40)):
-        assert not [*signs(recorded(spec).results())], spec.seed
+        assert not [*signatures(recorded(spec).results())], spec.seed
 
 
 def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_comes():

@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.campaigns.failover_trial import Recovery
-from harness.hunting.space import SearchSpace, calibrated
+from harness.campaigns.calibration.failover_trial import Recovery
+from harness.hunting.search_space.space import SearchSpace, calibrated
 from harness.planning.spec import RunSpec
 from tests.harness.systems.client_files import WHOLE
 from tests.text import mentions

@@ -4,11 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.requests import parse
-from harness.diagnosis.severity import signs
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.recipe import Draft, generate
-from harness.hunting.short_recipes import RECIPES
-from harness.hunting.space import search_space
+from harness.diagnosis.severity import signatures
+from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.table import RECIPES
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -35,7 +35,7 @@ def recorded(spec, on_step=None):
 
 
 def failures(spec):
-    return " ".join(map(str, signs(recorded(spec).results())))
+    return " ".join(map(str, signatures(recorded(spec).results())))
 
 
 @pytest.mark.nightly_except("register", "or-sets")

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.campaign import Overrides, Planned, load, plan
+from harness.campaigns.defining.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
 
 CAMPAIGN = Path("live-bugs")

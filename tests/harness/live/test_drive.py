@@ -16,7 +16,7 @@ from harness.live.cluster import LiveCluster
 from harness.live.trace import Event, Tail, merged
 from harness.planning.plan import looked_up
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.nemesis_driver import Triggers
+from harness.running.faults.nemesis_driver import Triggers
 from nemeses.fault import Trigger
 from tests.harness.live.clusters import Client
 

@@ -9,10 +9,10 @@ import pytest
 
 from harness.live.runtime import LiveRuntime
 from harness.planning.random_streams import Stream
-from harness.running.caller import MS, Caller
-from harness.running.client_threads import Interpreter
-from harness.running.history_recorder import Recorder
-from harness.running.online_checking import Until
+from harness.running.clients.caller import MS, Caller
+from harness.running.clients.client_threads import Interpreter
+from harness.running.recording.history_recorder import Recorder
+from harness.running.verdict.online_checking import Until
 from workloads import register
 from workloads.port import CallTimeoutError
 

@@ -7,9 +7,9 @@ from checkers.result import Result
 from harness.checking.verdicts import result_lines
 from harness.diagnosis.console import run_headline
 from harness.errors import UsageError
-from harness.hunting.first_runs import isolating, telling
-from harness.hunting.generate_dense_run import dense_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.simulated.dense_runs import dense_run
+from harness.hunting.search_space.space import search_space
+from harness.hunting.search_space.workload_ranking import isolating, telling
 from harness.planning.checker_options import options_of
 from harness.planning.plan import check_spec, make_plan
 from harness.planning.promises import with_assumptions, with_fresh_reads

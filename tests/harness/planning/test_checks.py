@@ -9,7 +9,7 @@ from importlib.metadata import EntryPoint
 import pytest
 
 from checkers import registry
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.planning.checks import transfer
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload
@@ -53,7 +53,7 @@ class AtMost:
 def failures(**fields):
     recording = Recording(make_plan(RunSpec(nodes=3, time_limit=0.5, quiet=0.1, rate=60, **fields)), None)
     recording.make(None)
-    return list(signs(recording.results()))
+    return list(signatures(recording.results()))
 
 
 @pytest.fixture

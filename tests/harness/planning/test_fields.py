@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 import splitbrain
-from harness.campaigns.campaign import Campaign, Overrides, plan
+from harness.campaigns.defining.campaign import Campaign, Overrides, plan
 from harness.errors import UsageError
 from harness.planning import fields as entry_points
 from harness.planning.fields import CAMPAIGN, EXACT, PYTHON, TEST, command_of, fields_of, resolve

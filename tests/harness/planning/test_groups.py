@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 import splitbrain
 from harness.errors import UsageError
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.storage import run_reader

@@ -9,9 +9,9 @@ import yaml
 from msgspec.structs import replace
 
 import splitbrain
-from harness.campaigns.campaign import Campaign, Overrides, plan
+from harness.campaigns.calibration.single_run import plan_of
+from harness.campaigns.defining.campaign import Campaign, Overrides, plan
 from harness.campaigns.runner import read_state
-from harness.campaigns.single_run import plan_of
 from harness.planning.fields import CAMPAIGN, HUNT, PYTHON, TEST, resolve
 from harness.planning.timeouts import allowance_s
 from harness.running.replay import load_spec

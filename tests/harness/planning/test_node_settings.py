@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from harness.errors import UsageError
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

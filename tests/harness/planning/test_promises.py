@@ -6,9 +6,9 @@ from msgspec.structs import replace
 import splitbrain
 from checkers.result import Result
 from harness.errors import UsageError
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.promises import check_workload, is_claimed, with_assumptions

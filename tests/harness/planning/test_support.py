@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from harness.errors import UsageError
-from harness.hunting.space import search_space
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import check_spec, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.support import ALWAYS, Condition, Support

@@ -12,7 +12,7 @@ from checkers import check
 from checkers.columns import History
 from checkers.history import Op
 from checkers.result import Anomaly
-from harness.campaigns.html_report import campaign_report
+from harness.campaigns.output.html_report import campaign_report
 from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.campaigns.stored import write_state

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from harness.campaigns.html_report import _compare_logs
+from harness.campaigns.output.html_report import _compare_logs
 from harness.report import run_report
 from harness.storage import logs
 from harness.storage.launch import record_launch

@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from harness.campaigns.campaign import Planned
-from harness.campaigns.jobs import Job, attempt
+from harness.campaigns.defining.campaign import Planned
+from harness.campaigns.executing.jobs import Job, attempt
 from harness.diagnosis.sequence.arrows import Arrows
 from harness.diagnosis.sequence.graph import Graph, causal_past
 from harness.report import diagram, run_report

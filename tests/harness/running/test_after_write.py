@@ -6,14 +6,14 @@ from checkers.faults import faults
 from checkers.history import read
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.nemesis_driver import AwaitedWrite
+from harness.running.faults.nemesis_driver import AwaitedWrite
 from harness.running.run import execute
 from nemeses.fault import Fault
 
 
 @pytest.fixture(autouse=True)
 def awaits_writes(monkeypatch):
-    for module in ("endings", "phases"):
+    for module in ("ending.endings", "phases"):
         monkeypatch.setattr(
             f"harness.running.{module}.awaited_write", lambda _, reads: AwaitedWrite(reads, 5 * SECOND)
         )

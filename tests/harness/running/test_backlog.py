@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.planning.spec import RunSpec
-from harness.running import early_end
+from harness.running.ending import early_end
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.gossip.core import Gossip

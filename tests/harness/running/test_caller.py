@@ -9,7 +9,7 @@ import pytest
 
 from checkers.history import Op
 from checkers.liveness.service import RESPONSES, TIMEOUTS, ending_of
-from harness.running.caller import Caller, ReplyQuorum
+from harness.running.clients.caller import Caller, ReplyQuorum
 from harness.runtime import Believe
 from nodes.description import Ask
 from tests.nemeses.fake import run

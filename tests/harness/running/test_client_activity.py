@@ -6,7 +6,7 @@ from checkers.history import NEMESIS, Op
 from checkers.result import Result
 from harness.diagnosis.run_summary import warned
 from harness.planning.spec import RunSpec
-from harness.running.client_activity import with_client_activity
+from harness.running.verdict.client_activity import with_client_activity
 from harness.systems.port import UNSERVED
 from splitbrain_io.client_errors import CANNOT_OPEN
 

@@ -9,10 +9,10 @@ from checkers.record import Record
 from checkers.runs.assertions import SLOW_RECOVERY, Assertions
 from harness.errors import UserCodeError
 from harness.planning.plan import make_plan
-from harness.running.client_threads import Interpreter
-from harness.running.driver_calls import DriverCalls
-from harness.running.functions import Functions
-from harness.running.history_recorder import Recorder
+from harness.running.clients.client_threads import Interpreter
+from harness.running.drivers.driver_calls import DriverCalls
+from harness.running.drivers.functions import Functions
+from harness.running.recording.history_recorder import Recorder
 from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes
 

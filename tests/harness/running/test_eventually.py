@@ -8,9 +8,9 @@ import pytest
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.runs.assertions import CHECK, SLOW_RECOVERY, Assertions, Failure
-from harness.running.attempts import Attempt
-from harness.running.eventually import PATIENCES_MAX, EventuallyCheck, Limits, first_affected
-from harness.running.stack import Call
+from harness.running.drivers.attempts import Attempt
+from harness.running.drivers.eventually import PATIENCES_MAX, CheckTimes, EventuallyCheck, first_affected
+from harness.running.drivers.stack import Call
 
 PATIENCE_S = 120
 START_S = 50
@@ -31,7 +31,7 @@ def watched(failure_at, deadline_s=None):
         elapsed_s += calls is CALLS
         return attempt_of(failure_at(elapsed_s, calls))
 
-    limits = Limits(deadline_s, deadline_s or PATIENCE_S, settling_s=3, pause_s=0)
+    limits = CheckTimes(deadline_s, deadline_s or PATIENCE_S, settling_s=3, pause_s=0)
     watch = EventuallyCheck("drained", check, lambda: START_S + elapsed_s, limits)
     asyncio.run(watch.settle(CALLS, START_S))
     op = Op(

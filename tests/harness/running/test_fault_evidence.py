@@ -8,7 +8,7 @@ import pytest
 
 from checkers.history import NEMESIS, Op
 from harness.live.third_party.sockets import unread_connections
-from harness.running.failed_requests import failed_during
+from harness.running.faults.failed_requests import failed_during
 
 TIMEOUT, CONFLICT = ("info", [0, "timeout"]), ("fail", [22, "precondition"])
 

@@ -14,14 +14,14 @@ import splitbrain
 from checkers.history import Op
 from checkers.record import Record
 from checkers.runs.assertions import Assertions
-from harness.campaigns import campaign
+from harness.campaigns.defining import campaign
 from harness.errors import UsageError, UserCodeError
 from harness.planning.plan import make_plan
-from harness.running import failed_assertion
-from harness.running.failed_assertion import failure_of
-from harness.running.functions import Functions
-from harness.running.history_recorder import Recorder
-from harness.running.stack import Call, Stack
+from harness.running.drivers import failed_assertion
+from harness.running.drivers.failed_assertion import failure_of
+from harness.running.drivers.functions import Functions
+from harness.running.drivers.stack import Call, Stack
+from harness.running.recording.history_recorder import Recorder
 from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checkers.history import Op
-from harness.running.leader_routing import REJECTIONS, LeaderRouting
+from harness.running.clients.leader_routing import REJECTIONS, LeaderRouting
 
 NODES = ("n0", "n1", "n2")
 HOMES = list(NODES * 3)

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from harness.planning.spec import SECOND, RunSpec
-from harness.running import endings
-from harness.running.membership_changes import Roster
+from harness.running.ending import endings
+from harness.running.faults.membership_changes import Roster
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.description import Membership

@@ -10,8 +10,14 @@ import pytest
 from checkers.history import Op
 from checkers.runs.fault_effect import FaultEffect
 from harness.planning.spec import SECOND
-from harness.running.nemesis_driver import SERVING_NS, AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
-from harness.running.self_checks.ledger import Ledger
+from harness.running.faults.nemesis_driver import (
+    SERVING_NS,
+    AwaitedCalls,
+    AwaitedWrite,
+    NemesisDriver,
+    Triggers,
+)
+from harness.running.recording.ledger import Ledger
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
 from tests.checkers.histories import History

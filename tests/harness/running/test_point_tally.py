@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.running.point_tally import PointTally
+from harness.running.faults.point_tally import PointTally
 
 POINT = ("leader", "sync wal")
 

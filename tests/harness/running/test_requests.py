@@ -10,8 +10,8 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Stream
 from harness.planning.spec import SECOND, RunSpec
-from harness.running import requests
-from harness.running.requests import Paced
+from harness.running.clients import requests
+from harness.running.clients.requests import Paced
 from harness.running.run import execute
 from harness.systems.redis import Redis
 from workloads import register

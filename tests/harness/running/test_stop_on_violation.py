@@ -19,8 +19,8 @@ from checkers.record import Record
 from checkers.result import Result
 from harness.errors import HarnessError
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.online_checking import BackgroundWorker
 from harness.running.run import Outcome, execute
+from harness.running.verdict.online_checking import BackgroundWorker
 from tests.harness.running.fake import install
 
 Patch = pytest.MonkeyPatch

@@ -3,9 +3,9 @@
 from msgspec.structs import replace
 
 from checkers.faults import faults
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.generate_stepped_run import stepped_run
-from harness.hunting.recipe import Draft
+from harness.hunting.recipes.recipe import Draft
+from harness.hunting.recipes.simulated.short_runs import usual_short_run
+from harness.hunting.recipes.simulated.stepped_runs import stepped_run
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

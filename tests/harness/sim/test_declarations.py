@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from benchmarks.declarations import DECLARATIONS
 from harness.errors import UsageError
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.preparation import prepare
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

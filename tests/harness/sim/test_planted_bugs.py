@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.campaign import Overrides, Planned, load, plan
+from harness.campaigns.defining.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
 from nodes.systems import OWN
 from tests.harness.diagnosis.runs import assert_supported

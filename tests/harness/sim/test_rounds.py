@@ -7,12 +7,12 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.faults import faults
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signatures
 from harness.errors import UsageError
-from harness.hunting.generate_stepped_run import branched_run
-from harness.hunting.preparation import prepare
-from harness.hunting.scheduler import Scheduler
-from harness.hunting.space import search_space
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes.simulated.stepped_runs import branched_run
+from harness.hunting.scheduling.scheduler import Scheduler
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Stream
 from harness.planning.rounds import ending_at, rounds_of, with_rounds
@@ -47,7 +47,7 @@ def test_a_timer_fires_only_in_a_step_and_never_early():
 
 def test_the_cluster_serves_again_after_the_rounds():
     recording = recorded(scripted(Step(0, "cut", "n0", "n1 n2"), Step(0, "stall", "n1"), ELECT))
-    assert not signs(recording.results())
+    assert not signatures(recording.results())
     assert any(op.type == "ok" for op in recording.history)
 
 
@@ -87,7 +87,7 @@ def test_a_leader_that_has_had_no_heartbeat_may_finish_a_change_of_members():
         Step(2 * S, "fire", "n2", name="election"),
     )
     change = Fault(start_ms=1020, stop_ms=3000, family="membership", shape="replace", target="leader")
-    assert not signs(recorded(replace(spec, spares=1, faults=[*spec.faults, change])).results())
+    assert not signatures(recorded(replace(spec, spares=1, faults=[*spec.faults, change])).results())
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -108,7 +108,7 @@ def test_a_follower_may_drop_entries_whose_acknowledgement_never_left(seed):
         stop_ms=2020,
     )
     spec.options["config"] = {"append_entries_max": 1}
-    assert not signs(recorded(replace(spec, seed=seed, concurrency="4n")).results())
+    assert not signatures(recorded(replace(spec, seed=seed, concurrency="4n")).results())
 
 
 @pytest.mark.parametrize(
@@ -188,7 +188,7 @@ def test_the_written_steps_repeat_a_search(system, seeds):
         spec = generated(space, seed)
         searched = recorded(spec)
         assert taken(searched)
-        assert not signs(searched.results())
+        assert not signatures(searched.results())
         assert recorded(written_down(spec, searched.history)).history == searched.history
 
 

@@ -10,9 +10,10 @@ import pytest
 from checkers.faults import faults
 from checkers.history import read
 from harness.errors import UsageError
-from harness.hunting import load, sweeps
-from harness.hunting.maintenance import MaintenanceTurns
-from harness.hunting.space import search_space
+from harness.hunting.recipes.real import sweeps
+from harness.hunting.recipes.real.maintenance import MaintenanceTurns
+from harness.hunting.search_space import load
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import check_spec, make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import execute

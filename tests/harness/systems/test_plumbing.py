@@ -20,7 +20,7 @@ import yaml
 
 from checkers.liveness.service import CONFLICTS
 from harness.live.third_party.conversation import reply_to
-from harness.running.caller import DEFINITE
+from harness.running.clients.caller import DEFINITE
 from harness.systems.port import FAILURES
 from harness.systems.user_client import ThreadedClient, run_in_thread
 from splitbrain.adapters import HttpClient, HttpError, Place, RefusedError, together, write_config

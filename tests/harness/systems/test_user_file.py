@@ -11,7 +11,7 @@ import pytest
 
 from checkers.runs.stats import refused
 from harness.errors import UsageError
-from harness.hunting.trials import trial_of
+from harness.hunting.preparing.workload_trials import trial_of
 from harness.planning.fields import HUNT, TEST, resolve
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload

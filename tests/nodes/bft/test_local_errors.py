@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from harness.live.ports import free_ports
-from harness.running.caller import DEFINITE
+from harness.running.clients.caller import DEFINITE
 from nodes.bft.system import sign
 from tests.nodes.bft.chain import write
 from tests.nodes.tcp.processes import PATIENCE_S, Node

@@ -8,7 +8,7 @@ from itertools import accumulate
 import pytest
 
 from harness.planning.random_streams import Streams
-from harness.running.caller import DEFINITE
+from harness.running.clients.caller import DEFINITE
 from nodes.bft import pool, sessions
 from nodes.bft.config import BftConfig
 from nodes.bft.ledger import Ledger

@@ -7,10 +7,10 @@ from itertools import islice
 import pytest
 from msgspec.structs import replace
 
-from harness.diagnosis.severity import signs
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_short_run import FRESH_RECIPES, short_run
-from harness.hunting.space import search_space
+from harness.diagnosis.severity import signatures
+from harness.hunting.recipes.simulated.short_runs import FRESH_RECIPES, short_run
+from harness.hunting.search_space.space import search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
@@ -24,7 +24,7 @@ FIRST = {"votes-counted-twice": 7, "unproved-valid-round": 363}
 
 @pytest.fixture(autouse=True)
 def only_fresh_runs(monkeypatch):
-    monkeypatch.setattr("harness.hunting.execute_short_runs.RECIPES", FRESH_RECIPES)
+    monkeypatch.setattr("harness.hunting.simulating.execute_short_runs.RECIPES", FRESH_RECIPES)
 
 
 def improvised(bug=None, first=0, **stated):
@@ -38,7 +38,7 @@ def improvised(bug=None, first=0, **stated):
 def anomalies(spec):
     recording = Recording(make_plan(spec), None)
     recording.make(None)
-    return set(signs(recording.results()))
+    return set(signatures(recording.results()))
 
 
 @pytest.mark.nightly_except("5")

@@ -8,8 +8,8 @@ from itertools import count
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.preparation import prepare
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

@@ -11,8 +11,8 @@ from fleet.bugs import ForgetsClaims, with_claims
 from fleet.claims import Claims
 from fleet.member import Member
 from harness.errors import UsageError
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

@@ -7,9 +7,9 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_short_run import short_run
-from harness.hunting.space import search_space
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import search_space
+from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording

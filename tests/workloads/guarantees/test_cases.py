@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from checkers import check
 from checkers.collections.kafka import Kafka
 from checkers.collections.sets import SetFull
-from harness.hunting.preparation import prepare
+from harness.hunting.preparing.preparation import prepare
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

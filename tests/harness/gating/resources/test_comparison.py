@@ -7,14 +7,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.cost_trials import ranked, undecided
-from harness.gating.resources import comparison, long_runs
-from harness.gating.resources.comparison import LongTrial
-from harness.gating.resources.leaks import Sizes
-from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
-from harness.gating.resources.memory import Holder
-from harness.gating.setups import Setup, setups
-from harness.gating.slowdowns import slowdowns
+from harness.gating.simulated.costs import resource_trials
+from harness.gating.simulated.costs.cost_trials import ranked, undecided
+from harness.gating.simulated.costs.resource_trials import LongTrial
+from harness.gating.simulated.costs.slowdowns import slowdowns
+from harness.gating.simulated.measuring import long_runs
+from harness.gating.simulated.measuring.leaks import Sizes
+from harness.gating.simulated.measuring.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
+from harness.gating.simulated.measuring.memory import Holder
+from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from splitbrain_loader.names import ROOT
@@ -26,7 +27,7 @@ NEW_FIELD = FIELD, f"{FIELD}        self.recent = []\n"
 
 
 def ranking(trial):
-    return ranked(comparison.worst([trial]).values())
+    return ranked(resource_trials.worst([trial]).values())
 
 
 def after_join(statement):
@@ -61,7 +62,7 @@ def compare(tmp_path):
             trial.add(number, measure_pair(replace(setup.spec, seed=number + 1), scenario, base))
         assert trial.results
         assert not undecided([trial], ranking(trial))
-        results = comparison.worst([trial]).values()
+        results = resource_trials.worst([trial]).values()
         return {finding.key: finding for result in results for finding in slowdowns(ranked([result]))}
 
     return run
@@ -106,9 +107,9 @@ def test_a_leak_beside_a_growing_attribute_gets_a_warning(limit, warnings):
     large, small = Holder("Replica", "log"), Holder("Replica", "set")
     old = [Sizes(n, Counter({large: 900 * n}), 0, 0) for n in range(16)]
     new = [one._replace(memory=one.memory + Counter({small: 16 * min(limit, one.operations)})) for one in old]
-    trial = LongTrial(Setup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))), measure_pair, {})
+    trial = LongTrial(CostSetup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))), measure_pair, {})
     trial.add(0, (Usage(sizes=old), Usage(sizes=new)))
-    found = comparison.possible_leaks([trial], under_test(trial.setup.spec))
+    found = resource_trials.possible_leaks([trial], under_test(trial.setup.spec))
     assert [bool(one.places) for one in found] == [True] * warnings
 
 
@@ -127,15 +128,15 @@ def disk(size, digest):
     ],
 )
 def test_an_increase_must_recur_unless_the_steps_were_the_same(sizes, digest, tolerances, outcome):
-    trial = LongTrial(Setup(GROWING, RunSpec()), measure_pair, tolerances)
+    trial = LongTrial(CostSetup(GROWING, RunSpec()), measure_pair, tolerances)
     for number, size in enumerate(sizes):
         trial.add(number, (disk(1, 0), disk(size, digest)))
-    assert comparison.worst([trial])["disk_bytes"].outcome == outcome
+    assert resource_trials.worst([trial])["disk_bytes"].outcome == outcome
     assert bool(undecided([trial], ranking(trial))) == (trial.wanted > len(sizes)) == (outcome == "undecided")
 
 
 def test_a_change_that_stalls_does_not_pass():
-    trial = LongTrial(Setup(GROWING, RunSpec()), measure_pair, {})
+    trial = LongTrial(CostSetup(GROWING, RunSpec()), measure_pair, {})
     while len(trial.pairs) < trial.wanted:
         trial.add(len(trial.pairs), (disk(1, 0), Usage(stall="n1 crashed")))
     assert mentions(undecided([trial], ranking(trial)).text, "n1 crashed")

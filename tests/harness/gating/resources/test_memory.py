@@ -2,7 +2,7 @@
 
 from typing import ParamSpec, TypeVar
 
-from harness.gating.resources.memory import held
+from harness.gating.simulated.measuring.memory import held
 
 
 def test_type_variables_are_measured():

@@ -4,15 +4,15 @@ from functools import partial
 
 import pytest
 
-from harness.gating import untested
-from harness.gating.cost_trials import ranked
-from harness.gating.edits import edits
-from harness.gating.resources import comparison, stress_runs
-from harness.gating.resources.stress_setups import StressSetups
-from harness.gating.resources.stress_trials import StressTrials
-from harness.gating.resources.troubles import CALM, LOSSY, MUTED
-from harness.gating.setups import Setup
-from harness.gating.slowdowns import slowdowns
+from harness.gating.simulated.costs import resource_trials, stress_runs
+from harness.gating.simulated.costs.cost_trials import ranked
+from harness.gating.simulated.costs.slowdowns import slowdowns
+from harness.gating.simulated.costs.stress_setups import StressSetups
+from harness.gating.simulated.costs.stress_trials import StressTrials
+from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.measuring.setups import CostSetup
+from harness.gating.simulated.measuring.stress_faults import CALM, LOSSY, MUTED
+from harness.gating.versions.edits import edits
 from harness.planning.spec import RunSpec
 from harness.sim.probes import probing
 
@@ -69,7 +69,7 @@ def stress(tmp_path, monkeypatch):
             (tmp_path / name / "copies.py").write_text(text)
         file = str(tmp_path / "new" / "copies.py")
         changed = edits(file, *(text.encode() for text in texts.values()))
-        setup = partial(Setup, spec=RunSpec(system=file, workload="unique-ids", nodes=3, seed=1))
+        setup = partial(CostSetup, spec=RunSpec(system=file, workload="unique-ids", nodes=3, seed=1))
         trials = StressTrials(StressSetups([setup(usual)], list(map(setup, further))), changed, {})
         with probing(untested.statements(changed)):
             for trial in trials.all:
@@ -111,7 +111,7 @@ def stress(tmp_path, monkeypatch):
     ],
 )
 def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
-    worst = comparison.worst(stress(statement, scenario))
+    worst = resource_trials.worst(stress(statement, scenario))
     keys = [finding.key for result in worst.values() for finding in slowdowns(ranked([result]))]
     assert key in keys if is_found else not keys
 
@@ -145,7 +145,7 @@ def test_a_pair_without_a_leak_still_shows_that_the_steps_differed(stress):
     ],
 )
 def test_an_unmeasured_setup_makes_the_pass_weak(usual, further, is_weak):
-    trials = StressTrials(StressSetups([Setup(CALM, RunSpec())], [Setup(LOSSY, RunSpec())]), (), {})
+    trials = StressTrials(StressSetups([CostSetup(CALM, RunSpec())], [CostSetup(LOSSY, RunSpec())]), (), {})
     for trial, state in zip(trials.all, (usual, further), strict=True):
         vars(trial).update({"wanted": 1} | state)
     assert bool(trials.weaknesses()) == is_weak

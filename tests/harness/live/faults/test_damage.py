@@ -16,8 +16,8 @@ import pytest
 from checkers import read_history
 from checkers.faults import Fault as Recorded
 from checkers.faults import faults
-from harness.hunting import first_pass
-from harness.hunting.space import search_space
+from harness.hunting.recipes.real import first_pass
+from harness.hunting.search_space.space import search_space
 from harness.live.faults import disk, file_reads
 from harness.live.faults.damager import Damager
 from harness.live.faults.file_reads import ReadWatch

@@ -11,9 +11,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from harness.hunting.first_pass import fault_runs
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.space import search_space
+from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.real.first_pass import fault_runs
+from harness.hunting.search_space.space import search_space
 from harness.live.faults.disk_errors import DiskCounts, FaultyDisk
 from harness.live.faults.lazyfs import Lossy
 from harness.live.faults.unsynced import PAGE, Disk

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.gating.real.builds import Build
-from harness.gating.real.watch import Watch
+from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
+from harness.gating.versions.builds import Build
 from harness.live.faults import intercept
 from harness.live.processes.breakpoints import tracing
 from harness.live.processes.family import are_held
@@ -83,7 +83,7 @@ def build(tmp_path_factory):
 class Observer:
     def __init__(self, build, directory, labels=LINES):
         changed = {name: [LINES[one][1] for one in labels if LINES[one][0] == name] for name in SOURCES}
-        self.watch = Watch(changed, build)
+        self.watch = LineBreakpoints(changed, build)
         self.watch.prepare(RunSpec(env="process"), (), directory / "lines")
         self.option = self.watch.added_to(RunSpec()).options.get("breakpoints")
         self._directory = build.directory
@@ -209,7 +209,7 @@ def test_a_go_module_that_a_directory_replaces_is_found_in_trimmed_paths(tmp_pat
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     subprocess.run("GOPROXY=off go build -trimpath -o kv", shell=True, cwd=tmp_path, check=True)
-    watch = Watch({"log/log.go": [5, 7]}, Build(tmp_path, products=["kv"]))
+    watch = LineBreakpoints({"log/log.go": [5, 7]}, Build(tmp_path, products=["kv"]))
     watch.prepare(RunSpec(env="process"), [tmp_path / "kv"], tmp_path / "lines")
     with tracing(watch.added_to(RunSpec()).options.get("breakpoints")) as trace:
         subprocess.run([tmp_path / "kv"], preexec_fn=trace, check=True)

@@ -14,7 +14,7 @@ from harness.cli import _store
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.planning.spec import RunSpec
-from harness.running import requests
+from harness.running.clients import requests
 from harness.running.run import execute
 from tests.harness.live.clusters import Client, live, script, until
 from tests.workloads.drive import drive

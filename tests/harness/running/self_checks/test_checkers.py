@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 import harness.planning.plan
-import harness.running.caller
+import harness.running.clients.caller
 import harness.running.run
 from checkers.history import NEMESIS, Op
 from checkers.linearizability import engine_choice

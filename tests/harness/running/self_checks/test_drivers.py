@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 import pytest
 
-import harness.running.caller
+import harness.running.clients.caller
 import harness.running.run
 from checkers.history import Op
 from harness.errors import HarnessError
-from harness.running.caller import Caller
-from harness.running.client_threads import Interpreter
-from harness.running.nemesis_driver import NemesisDriver
+from harness.running.clients.caller import Caller
+from harness.running.clients.client_threads import Interpreter
+from harness.running.faults.nemesis_driver import NemesisDriver
 from harness.sim.cluster import SimCluster
 from tests.harness.running.fake import install
 from tests.harness.running.plants import Nth, Patch, ops, run
@@ -71,7 +71,9 @@ def test_a_caller_that_calls_an_unknown_outcome(tmp_path: Path, monkeypatch: Pat
 def test_a_caller_that_takes_a_crash_for_a_refusal(tmp_path: Path, monkeypatch: Patch, broken: bool) -> None:
     oracle = install(monkeypatch, "crashes")
     if broken:
-        monkeypatch.setattr(harness.running.caller, "DEFINITE", harness.running.caller.DEFINITE | {13})
+        monkeypatch.setattr(
+            harness.running.clients.caller, "DEFINITE", harness.running.clients.caller.DEFINITE | {13}
+        )
         with pytest.raises(HarnessError, match=r"recorded as fail.*unknown"):
             run(tmp_path)
         return

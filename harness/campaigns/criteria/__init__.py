@@ -1,0 +1,1 @@
+"""Decides whether a campaign passes, by the criteria under its key ``gate``."""

@@ -1,0 +1,71 @@
+"""Determines whether a campaign caught the bugs that it was expected to catch, and with which seeds.
+
+Each planted bug lists the ``checker:anomaly`` pairs (*signs*) that must all appear (``nodes/bugs.py``). For a
+configuration that is expected to fail without a planted bug, any invalid run is enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from harness.campaigns.results.journal_entry import Entry
+
+
+class Hunt(msgspec.Struct):
+    """The result for one matrix cell that is expected to fail: whether its runs caught the bug.
+
+    ``runs`` is the number of runs executed. ``seeds`` maps each required ``checker:anomaly`` to the first seed
+    that produced it, or None. This class is unrelated to the ``hunt`` command.
+    """
+
+    cell: int
+    name: str
+    bug: str | None
+    runs: int
+    caught: bool
+    seeds: dict[str, int | None]
+    others: tuple[str, ...] = ()
+    """the anomalies that its runs showed besides the expected ones"""
+    needs_no_fault: bool = False
+    """whether every run that failed as expected did so without its faults too"""
+
+
+def hunts(entries: Iterable[Entry]) -> list[Hunt]:
+    """Return one result for each matrix cell that is expected to fail, in plan order."""
+    cells: dict[int, list[Entry]] = {}
+    for entry in sorted(entries, key=lambda e: e.number):
+        if entry.expect == "invalid":
+            cells.setdefault(entry.cell, []).append(entry)
+    return [_hunt(cell, members) for cell, members in cells.items()]
+
+
+def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
+    head = members[0]
+    seeds: dict[str, int | None] = dict.fromkeys(head.wanted)
+    for entry in members:
+        for signature in entry.caught_by:
+            if seeds.get(signature) is None:
+                seeds[signature] = entry.seed
+    caught = any(entry.caught for entry in members) and None not in seeds.values()
+    name = f"{head.group}: {head.bug or head.system}".removeprefix(": ")
+    others = sorted({signature for entry in members for signature in entry.anomalies} - seeds.keys())
+    needs_no_fault = caught and all(entry.needs_no_fault for entry in members if entry.caught)
+    return Hunt(cell, name, head.bug, len(members), caught, seeds, tuple(others), needs_no_fault)
+
+
+def describe(hunt: Hunt) -> str:
+    """Say whether a bug was caught: ``no-sessions caught by CHECKER:ANOMALY with seed 3, in 3 runs``."""
+    runs = "1 run" if hunt.runs == 1 else f"{hunt.runs} runs"
+    seen = ", ".join(
+        f"{signature} with seed {seed}" for signature, seed in hunt.seeds.items() if seed is not None
+    )
+    missing = ", ".join(signature for signature, seed in hunt.seeds.items() if seed is None)
+    if hunt.caught:
+        text = f"{hunt.name} caught by {seen}, in {runs}" if seen else f"{hunt.name} caught in {runs}"
+        return f"{text}, but also without faults" if hunt.needs_no_fault else text
+    if not missing:
+        return f"{hunt.name} not caught in {runs}"
+    found = ", ".join(filter(None, (seen, *hunt.others)))
+    return f"{hunt.name}: {missing} not found in {runs}" + (f" (found {found})" if found else "")

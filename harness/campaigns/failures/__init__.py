@@ -1,0 +1,1 @@
+"""Groups and shrinks the failures of a campaign, and stores them for later ones."""

@@ -1,0 +1,91 @@
+"""Minimizes the failures of a campaign or a hunt within a shared time limit."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from pathlib import Path
+
+import msgspec
+
+from harness.campaigns.executing.cluster_pool import clusters_for
+from harness.campaigns.results.journal_entry import Entry
+from harness.errors import HarnessError, UsageError
+from harness.planning.spec import RunSpec
+from harness.running.replay import load_spec
+from harness.shrinking.search import shrink
+from harness.storage.shrunk import Shrunk
+from splitbrain_io.printable import printable
+
+CAMPAIGN_S = 20.0
+"""the time limit for shrinking the failures of a campaign"""
+
+OnProgress = Callable[[RunSpec, int], None]
+"""is called with the smallest failing run so far, and the number of runs that were tried"""
+
+
+class Minimized(msgspec.Struct, frozen=True):
+    """A failed run, and what shrinking made of it."""
+
+    run: Entry
+    directory: Path
+    smallest: Path | None = None
+    """the directory of a smaller run that fails in the same way, if one was found"""
+    outcome: Shrunk | None = None
+    """None if the run was not shrunk"""
+
+
+def no_progress() -> AbstractContextManager[OnProgress]:
+    """Return a reporter that shows nothing."""
+    return nullcontext(lambda *_: None)
+
+
+def minimized(
+    campaign: Path,
+    failures: Sequence[Entry],
+    time_s: float,
+    *,
+    jobs: int,
+    clusters: int | None,
+    report: bool = True,
+    progress: Callable[[], AbstractContextManager[OnProgress]] = no_progress,
+) -> Iterator[Minimized]:
+    """Shrink the ``failures`` in the directory ``campaign`` one by one, dividing ``time_s`` among them.
+
+    ``jobs`` simulated runs or ``clusters`` real ones execute at once; None: as many as the machine has room for.
+    With ``report``, each smallest run gets an HTML report.
+    """
+    until = time.monotonic() + time_s
+    for number, run in enumerate(failures):
+        now = time.monotonic()
+        one_run_s = 0.0 if run.env == "sim" else run.elapsed_s
+        share_s = max((until - now) / (len(failures) - number), 2 * one_run_s)
+        directory = campaign / run.folder
+        result = Minimized(run, directory)
+        # A run that cannot be shrunk must not make the campaign fail.
+        with (
+            suppress(UsageError, HarnessError),
+            progress() as on_progress,
+            clusters_for(load_spec(directory)[0], clusters, run.use) as pool,
+        ):
+            smallest, outcome = shrink(
+                directory,
+                jobs,
+                on_progress,
+                until=min(until, now + share_s),
+                report=report,
+                clusters=pool,
+                failure=next(iter(run.identities), None),
+            )
+            result = Minimized(run, directory, smallest, outcome)
+            _add_to_summary(campaign, run, outcome)
+        yield result
+
+
+def _add_to_summary(campaign: Path, run: Entry, outcome: Shrunk) -> None:
+    """Add the other failures that shrinking met to ``summary.md``. The indentation keeps their errors plain text."""
+    for other in outcome.others:
+        line = printable(f"{other.description}: {run.folder}/{other.directory}")
+        with (campaign / "summary.md").open("a", encoding="utf-8") as summary:
+            summary.write(f"\nShrinking met another failure:\n\n    {line}\n")

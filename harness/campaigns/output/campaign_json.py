@@ -1,0 +1,42 @@
+"""The content of ``campaign.json``, from which a campaign's page is made."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from harness.campaigns.criteria.conclusion import StoredGate
+from harness.campaigns.criteria.expected_bugs import Hunt
+from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.results.journal_entry import Entry, Figures
+from harness.campaigns.results.recurrence import Recurrence
+
+
+class State(msgspec.Struct, kw_only=True):
+    """The content of ``campaign.json``. ``state`` is ``running`` until the end.
+
+    ``hunts`` records whether each expected bug was caught. ``trend`` has the totals of every execution of the
+    campaign, ending with this one.
+    """
+
+    format: Literal[1] = 1
+    name: str
+    file: str
+    state: Literal["running", "finished"]
+    started: str
+    seeds: str
+    digest: str
+    code: int
+    gate: StoredGate
+    figures: Figures
+    hunts: list[Hunt] = []
+    runs: list[Entry]
+    baseline: list[Entry]
+    trend: list[Figures]
+    known: list[Recurrence] = []
+    """what became of the failures that earlier campaigns found, and which failures are new"""
+    tried: Tried | None = None
+    """what the runs have tested, if the campaign is a hunt (it draws its runs at random)"""
+    interrupted: bool = False
+    """whether the campaign has stopped before its end"""

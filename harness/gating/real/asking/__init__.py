@@ -1,0 +1,1 @@
+"""The gate's questions about a real system, and the first runs that precede them."""

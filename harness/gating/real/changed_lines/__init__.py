@@ -1,0 +1,1 @@
+"""Observes which of a real system's changed lines run."""

@@ -1,0 +1,1 @@
+"""Collects the answers to the gate's questions into its decision."""

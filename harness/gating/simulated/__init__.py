@@ -1,0 +1,1 @@
+"""Answers the gate's questions about a protocol with simulated runs."""

@@ -1,0 +1,219 @@
+"""What all comparisons of costs share: pairs of runs of a setup, the loop that runs them, and their results."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from harness.campaigns.executing.jobs import JobError
+from harness.comparing import sentences
+from harness.comparing.comparison import Answer as Tested
+from harness.comparing.metrics import METRICS, OF_THE_GATE, RESOURCES, Metric
+from harness.comparing.sequential import LOOKS, Pair
+from harness.gating.answers import SourceRange
+from harness.gating.simulated.measuring.long_runs import Usage
+from harness.gating.simulated.measuring.scenarios import Key, Measurements
+from harness.gating.simulated.measuring.setups import CostSetup
+from harness.limitations import MORE_TIME, Kind, Limitation
+from harness.planning.spec import RunSpec
+from splitbrain_io.english import count, listing
+
+MORE_TIME_OR_TOLERANCE = f"{MORE_TIME}, or change the tolerance"
+OUTCOMES = NOT_WORSE, UNDECIDED, WORSE = ("not worse", "undecided", "worse")
+STALLS = "stalls"
+FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
+"""Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
+HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
+M = TypeVar("M", Measurements, Usage)
+ROUNDING = 0.02
+"""a reader will not notice if a stated rise differs this much from that of the two figures beside it"""
+
+
+def with_floor(name: str) -> Metric:
+    return replace(METRICS[name], least=FLOORS.get(name, METRICS[name].least))
+
+
+class Result(NamedTuple):
+    """One metric in one setup. Its ``outcome`` is among ``OUTCOMES``, or is "better"."""
+
+    metric: str
+    where: str
+    old: float
+    new: float
+    change: float
+    figures: tuple[str, str, str]
+    """the two values and their difference, as text"""
+    tolerance: float
+    pairs: int
+    outcome: str
+    source: str = ""
+    """the function or attribute whose part has grown most; for stalls, why the change stalled"""
+    place: SourceRange | None = None
+    setup: str = ""
+    """the same for all results that come from the same runs"""
+    rejections: str = ""
+    """says which requests the change rejected more often in these runs, if any"""
+
+    @classmethod
+    def of(cls, tested: Tested, where: str) -> Result:
+        """Return the result of a rank test."""
+        return cls(
+            metric=tested.name,
+            where=where,
+            old=tested.first,
+            new=tested.second,
+            change=tested.change or 0.0,
+            figures=(sentences.figure(tested, 0), sentences.figure(tested, 1), sentences.change(tested)),
+            tolerance=tested.tolerance,
+            pairs=tested.runs[0],
+            outcome={"same": NOT_WORSE, "unsure": UNDECIDED}.get(tested.outcome, tested.outcome),
+        )
+
+    @property
+    def excess(self) -> float:
+        return (1 + self.change) / (1 + self.tolerance)
+
+    @property
+    def badness(self) -> tuple[bool, bool, float]:
+        return self.outcome == WORSE, self.outcome == UNDECIDED, self.excess
+
+    @property
+    def allowed(self) -> str:
+        return f"{100 * self.tolerance:.4g} %"
+
+    def row(self) -> list[str]:
+        return [self.metric, self.where, *self.figures, self.allowed, str(self.pairs), self.outcome]
+
+    def __str__(self) -> str:
+        old, new, difference = self.figures
+        difference = difference.partition(" (")[0]  # the report's table has the confidence interval
+        text = f"{METRICS[self.metric].words} {self.where} went from {old} to {new}"
+        if self.old and abs(self.new / self.old - 1 - self.change) > ROUNDING * (1 + abs(self.change)):
+            difference = difference and f"{difference} by an estimate from all runs, not only these medians"
+        return f"{text}: {difference}" if difference else text
+
+
+@dataclass(eq=False)
+class CostTrial(ABC, Generic[M]):
+    """The pairs of runs of one setup, and the latest result for each of its series of values."""
+
+    setup: CostSetup
+    measure: Callable[[RunSpec, str, str], tuple[M, M]]
+    """runs a pair, given the run, the scenario and the base"""
+    tolerances: Mapping[str, float]
+    """the percentages that the user has set"""
+    pairs: dict[int, tuple[M, M]] = field(default_factory=dict)
+    begun: int = 0
+    wanted: int = 1
+    """no pair begins beyond this number"""
+    results: dict[Key, Result] = field(default_factory=dict)
+    error: str = ""
+    is_optional: bool = False
+    """whether the change can pass without the pairs that are still wanted"""
+    suffix: str = ""
+    """gives its pairs their own names and seeds, if another setup differs only in its settings"""
+
+    @property
+    def urgency(self) -> tuple[int, int]:
+        """The trial with the lowest gets the next pair."""
+        return 0, 0
+
+    @abstractmethod
+    def add(self, number: int, pair: tuple[M, M]) -> None:
+        """Take a pair, and decide how many are wanted."""
+
+    @property
+    def base_always_stalls(self) -> bool:
+        return bool(self.pairs) and all(old.stall for old, _ in self.pairs.values())
+
+    def is_open(self, key: Key) -> bool:
+        return key not in self.results or self.results[key].outcome == UNDECIDED
+
+    def stall(self, side: int) -> str:
+        """Return why the first run of a version that stalled did so."""
+        return next((pair[side].stall for _, pair in sorted(self.pairs.items()) if pair[side].stall), "")
+
+
+Turn = tuple[CostTrial[Any], int]
+"""a trial, and the number of one of its pairs"""
+NextTurn = Callable[[], Turn | None]
+Ended = tuple[Turn, tuple[Any, Any] | JobError | None]
+"""a turn with its measurements; None if the time ran out"""
+
+
+def run_pairs(
+    trials: Sequence[CostTrial[Any]],
+    may_begin: Callable[[CostTrial[Any]], bool],
+    execute: Callable[[NextTurn], Iterable[Ended]],
+    after_pair: Callable[[], None] = lambda: None,
+) -> None:
+    """Give the trials the pairs that they want. ``execute`` asks for the next turn whenever it has room for one."""
+
+    def next_turn() -> Turn | None:
+        waiting = [trial for trial in trials if trial.begun < trial.wanted and may_begin(trial)]
+        if not waiting:
+            return None
+        trial = min(waiting, key=lambda trial: trial.urgency)
+        trial.begun += 1
+        return trial, trial.begun - 1
+
+    for (trial, number), pair in execute(next_turn):
+        if isinstance(pair, JobError):
+            trial.error, trial.wanted = pair.message, 0
+        elif pair is not None:
+            trial.add(number, pair)
+            after_pair()
+
+
+Series = dict[Key, list[Pair]]
+
+
+def series_of(pairs: Sequence[tuple[Measurements, Measurements]]) -> Series:
+    """Return the values that both runs of a pair have, by metric and circumstances."""
+    series: Series = {(STALLS, ""): [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
+    for old, new in pairs:
+        for key, value in old.values.items():
+            if key in new.values:
+                series.setdefault(key, []).append((value, new.values[key]))
+    return series
+
+
+Ranking = Mapping[str, Sequence[Result]]
+"""each metric that was measured -> its results, the worst first"""
+
+
+def ranked(results: Iterable[Result]) -> Ranking:
+    found: dict[str, list[Result]] = {name: [] for name in OF_THE_GATE}
+    for result in sorted(results, key=lambda one: one.badness, reverse=True):
+        found[result.metric].append(result)
+    return {name: some for name, some in found.items() if some}
+
+
+def undecided(trials: Sequence[CostTrial[Any]], ranking: Ranking) -> Limitation | None:
+    """Return what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
+    if failed := next((trial for trial in trials if trial.error), None):
+        return Limitation(Kind.NOT_COMPARABLE, f"{failed.setup} was not measured: {failed.error}")
+    empty = (trial for trial in trials if not (trial.results or trial.is_optional))
+    if missing := [str(trial.setup) for trial in empty if len(trial.pairs) < trial.wanted]:
+        subject = f"time ran out before these were measured: {listing(missing, 3)}"
+        return Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME)
+    if ranking.keys() - RESOURCES == {STALLS}:
+        stall = trials[0].stall(1) or trials[0].stall(0)
+        return Limitation(Kind.NOT_COMPARABLE, f"no scenario ran to its end on both versions: {stall}")
+    unsure = []
+    for worst, *others in ranking.values():
+        rivals = [one for one in others if worst.outcome == WORSE and one.excess > worst.excess]
+        unsure += [one for one in (worst, *rivals) if one.outcome == UNDECIDED][:1]
+    if not unsure:
+        return None
+    result = max(unsure, key=lambda one: one.excess)
+    pairs = count(result.pairs, "pair")
+    if result.pairs < LOOKS[0] and result.new <= result.old:
+        return Limitation(Kind.TOO_FEW_RUNS, f"time ran out after {pairs} of runs {result.where}", MORE_TIME)
+    more = f", along with {count(len(unsure) - 1, 'other metric')}" if unsure[1:] else ""
+    subject = f"the {result}. That is undecided after {pairs} of runs{more}"
+    return Limitation(Kind.COST_UNDECIDED, subject, MORE_TIME_OR_TOLERANCE)

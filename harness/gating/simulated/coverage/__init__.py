@@ -1,0 +1,1 @@
+"""Decides whether the simulated runs have exercised a change."""

@@ -1,0 +1,67 @@
+"""Lists the changed statements that no run executed, where the gate could not have noticed any mistake."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from harness.campaigns.results.hunt_coverage import ranges
+from harness.gating.answers import Answer, Finding, SourceRange, joined
+from harness.gating.results.decision import ANNOTATIONS_MAX
+from harness.gating.versions.edits import TOP_LEVEL, Edit
+from harness.sim.probes import Statement
+from splitbrain_io.english import count
+
+
+def statements(changed: Sequence[Edit]) -> list[Statement]:
+    """Return the changed statements inside functions. The others run whenever their file is imported."""
+    inside = (edit for edit in changed if edit.function != TOP_LEVEL)
+    return [(edit.file, first) for edit in inside for first, _ in edit.statements]
+
+
+def answer(
+    changed: Sequence[Edit],
+    executed: Collection[Statement],
+    *,
+    required: bool,
+    run: str = "simulated run",
+    risky: Sequence[Edit] | None = None,
+) -> Answer:
+    """List the changed statements that are not among ``executed``. If they are ``required``, that is a failure.
+
+    Otherwise only those of the ``risky`` edits get a warning, which by default are all.
+    """
+    findings = []
+    for edit in changed if required or risky is None else risky:
+        missed = [span for span in edit.statements if (edit.file, span[0]) not in executed]
+        if missed and edit.function != TOP_LEVEL:
+            places = [SourceRange(edit.file, *span) for span in missed]
+            findings.append(never_ran(places, edit.function, run, required=required))
+    wanted = statements(changed)
+    if not wanted:
+        return Answer(summary="The change has only statements outside functions, which run on import.")
+    reached = sum(statement in executed for statement in wanted)
+    summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
+    return Answer(summary=summary, brief=summary, findings=findings)
+
+
+def never_ran(places: Sequence[SourceRange], where: str, run: str, *, required: bool) -> Finding:
+    """Return the finding for changed lines in the function or file ``where`` that no ``run`` executed."""
+    lines = sorted({line for place in places for line in range(place.first, place.last + 1)})
+    which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
+    return Finding(
+        text=f"No {run} executed the changed {which} in {where}; review that code by hand.",
+        level="failure" if required else "warning",
+        places=joined(places),
+    )
+
+
+def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
+    """Use the remaining annotations for the functions of a change that differed from the base in few ``runs``."""
+    few = f"only {count(runs, 'run')}" if runs else "no run"
+    marked = {(place.file, place.first) for finding in answer.findings for place in finding.places}
+    for edit in risky:
+        lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
+        if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
+            text = f"Check {edit.function} by hand: {few} showed other messages or writes than the base."
+            places = joined(SourceRange(edit.file, *span) for span in edit.statements)
+            answer.findings.append(Finding(text=text, level="warning", places=places))

@@ -1,0 +1,1 @@
+"""Answers "Is it still correct?" and "Do the base's checks still hold?" in simulation."""

@@ -1,0 +1,1 @@
+"""Measures one version of a protocol in simulation: time, messages, computation, memory and disk space."""

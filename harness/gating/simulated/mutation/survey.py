@@ -1,0 +1,115 @@
+"""Measures a sample of a whole protocol's mutants, for ``splitbrain mutate``."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+from functools import partial
+from itertools import groupby
+
+from harness.campaigns.executing.jobs import Batch
+from harness.campaigns.executing.worker_pool import LocalPool
+from harness.campaigns.output.time_left import SHOWN_FROM_S, left_text
+from harness.campaigns.results.hunt_coverage import ShortRuns
+from harness.errors import UsageError
+from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
+from harness.gating.simulated.mutation.scheduling import MutantHunts
+from harness.gating.simulated.mutation.selection import Target, of_protocol
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.search_space.space import SearchSpace
+from harness.hunting.simulating.execute_short_runs import ABORTED, batch
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.sim.probes import probing
+from splitbrain_io.english import count
+
+SERIES = 250
+"""short runs of the unmutated protocol in one job for a worker"""
+
+
+def shuffled(spec: RunSpec, patterns: Sequence[str], seed: int) -> list[Target]:
+    """Return the mutants of the functions that match a pattern, or of all, in random order. Raises UsageError."""
+    targets = of_protocol(spec)
+    if not targets:
+        raise UsageError(f"mutate: --system: {spec.system} has no code to mutate outside installed packages")
+    for pattern in patterns:
+        if not any(_matches(target, pattern) for target in targets):
+            example = targets[0].mutant.function
+            raise UsageError(
+                f"mutate: --function: no mutant is in {pattern!r}; expected a name such as {example}"
+            )
+    chosen = [one for one in targets if any(_matches(one, pattern) for pattern in patterns or ["*"])]
+    return Streams(seed).stream("mutants").shuffle(chosen)
+
+
+def _matches(target: Target, pattern: str) -> bool:
+    name = target.mutant.function
+    return any(fnmatchcase(part, pattern) for part in (name, *name.split(".")))
+
+
+def measure(
+    spec: RunSpec,
+    targets: Sequence[Target],
+    seeds: range,
+    cpu_s: float,
+    jobs: int,
+    say: Callable[[str], None],
+) -> dict[Target, MutantResult]:
+    """Run the unmutated protocol once for each seed, and then hunt each mutant for ``cpu_s``. Raises UsageError."""
+    space, short = prepare(spec).space, ShortRuns()
+    say(f"looking for runs that reach the mutants, among {len(seeds):,} of the unmutated protocol")
+    with probing([], [target.mutant.trigger for target in targets]) as probes, LocalPool(jobs) as pool:
+        parts = (
+            partial(_series, space, seeds[start : start + SERIES]) for start in range(0, len(seeds), SERIES)
+        )
+        for future in [pool.begin(Batch("unmutated runs", part, space.base)) for part in parts]:
+            short.add(future.result())
+            if reason := short.unknowns.get(ABORTED):
+                raise UsageError(
+                    f"mutate: the unmutated protocol may hang (seed {reason.seed}: {reason.why})"
+                )
+        sightings = probes.triggers.sightings()
+    if not short.valid:
+        raise UsageError("mutate: no run of the unmutated protocol was valid; `splitbrain hunt` shows why")
+
+    began = time.monotonic()
+    hunted = sum(sightings[target.mutant.trigger].is_met for target in targets)
+    done: list[Target] = []
+
+    def show(target: Target, outcome: MutantResult) -> None:
+        done.append(target)
+        left_s = (time.monotonic() - began) * (hunted - len(done)) / len(done)
+        left = f"; about {left_text(left_s)}" if left_s >= SHOWN_FROM_S else ""
+        say(f"  {target.mutant.function}, line {target.mutant.line}: {outcome.text}{left}")
+
+    hunts = MutantHunts(space, short, set(short.failures), sightings, seeds[0], cpu_s, on_outcome=show)
+    outcomes = hunts.run(targets, jobs)
+    if failures := sorted({*short.failures, *(signature for _, signature in hunts.unmutated_failures)}):
+        say(f"warning: the unmutated protocol fails too, so these do not count: {', '.join(failures)}")
+    return outcomes
+
+
+def _series(space: SearchSpace, seeds: range) -> ShortRuns:
+    totals, corpus = ShortRuns(), Corpus()
+    for seed in seeds:
+        totals.add(batch(space, range(seed, seed + 1), corpus).totals)
+        if ABORTED in totals.unknowns:
+            break
+    return totals
+
+
+def survivors(outcomes: Mapping[Target, MutantResult]) -> Iterator[str]:
+    """Yield the lines that list, by function, the mutants that were not noticed."""
+    ordered = sorted(outcomes, key=lambda target: target.mutant)
+    for (file, function), group in groupby(ordered, lambda one: (one.place.file, one.mutant.function)):
+        targets = list(group)
+        left = [target for target in targets if outcomes[target].state != MutantState.NOTICED]
+        if left:
+            noticed = f"noticed {len(targets) - len(left)} of {count(len(targets), 'mutant')}"
+            yield f"{function} ({os.path.relpath(file)}): {noticed}"
+        for target in left:
+            yield f"  line {target.mutant.line}: {target.mutant.description}"
+            yield f"    {outcomes[target].text}"

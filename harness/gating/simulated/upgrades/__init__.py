@@ -1,0 +1,1 @@
+"""Answers "Can it be deployed?" for a protocol, from its formats and with upgrades and rollbacks."""

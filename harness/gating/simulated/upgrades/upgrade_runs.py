@@ -1,0 +1,258 @@
+"""Simulates upgrades and rollbacks under other faults, and finds out which version a failure belongs to.
+
+The runs are a hunt's short runs, whose limits are so small that snapshots and changes of members cross versions.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import islice
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
+from checkers.result import Anomaly, Result
+from harness.campaigns.defining.run_limits import SpentError
+from harness.campaigns.executing.jobs import Batch, JobError, results
+from harness.diagnosis.severity import signatures
+from harness.errors import HarnessError, one_line
+from harness.gating.answers import Inquiry
+from harness.gating.attribution import BASE, CHANGE, UPGRADING, FailureCase, ObservedRun, Origin, Round
+from harness.gating.simulated.failures.repetitions import ERROR, SHORT, SimulatedExperiment, execute
+from harness.hunting.preparing.preparation import prepare
+from harness.hunting.recipes.recipe import upgrading
+from harness.hunting.recipes.simulated.short_runs import short_run
+from harness.hunting.search_space.space import SearchSpace, search_space
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import upgraded_from
+from harness.planning.upgrades import is_upgrade, old_settings
+from harness.planning.versions import root_of, source_of
+from harness.sim import probes
+from harness.sim.environment import seldom_collecting
+
+ENOUGH, ENOUGH_WITH_BREAK = 600, 60
+"""how many runs are made at most; once a break is known, the rest only looks for a second one"""
+USUAL_SHARE = 0.3
+"""after this share of the time, ``ENOUGH_WITH_BREAK`` runs are enough, because the hunt can use the rest better"""
+RARE = 0.25
+"""a changed statement is rare while at most this share of the runs have executed it"""
+CHECKED_MIN = 10
+"""with fewer checked runs than this, the answer is open"""
+BATCH = 5
+LONGER_EVERY, LONGER_TIMES = 3, 6
+"""One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
+DRAWN_PER_RUN = 5
+"""a failure that the base lacks gets this many rounds with other schedules for each run that it took to find"""
+ROUNDS_S = 12.0
+"""the rounds of a failure end after this much CPU time, or this long after the answer is due"""
+
+
+class UpgradeRun(msgspec.Struct):
+    """What one run has shown."""
+
+    spec: RunSpec
+    signatures: list[str] = []
+    """its anomalies, the worst first"""
+    mismatches: list[Anomaly] = []
+    """those of the checker ``compatibility``"""
+    crossed: list[str] = []
+    """the types that one version read of the other, as in ``record:snapshot``"""
+    is_checked: bool = False
+    """whether a node changed its version, a write succeeded, and the checkers passed the run"""
+    error: str = ""
+    executed: frozenset[int] = frozenset()
+    """the changed statements, as in ``probes.recent``"""
+
+
+@dataclass
+class Simulation:
+    """What all runs have shown."""
+
+    runs: int = 0
+    checked: int = 0
+    crossed: Counter[str] = field(default_factory=Counter)
+    mismatches: dict[tuple[str, str, str], tuple[Anomaly, RunSpec]] = field(default_factory=dict)
+    """by kind, tag and field: the first anomaly and its run"""
+    failures: dict[Origin, FailureCase] = field(default_factory=dict)
+    """the first failure of each origin, among the runs in which every message and record was read correctly"""
+    reaching: dict[int, list[RunSpec]] = field(default_factory=dict)
+    """changed statement -> the runs that executed it"""
+
+    def add(self, trial: UpgradeRun) -> None:
+        self.runs += 1
+        self.checked += trial.is_checked
+        self.crossed.update(trial.crossed)
+        for anomaly in trial.mismatches:
+            subject = anomaly.facts.what, anomaly.facts.tag, anomaly.facts.field
+            self.mismatches.setdefault(subject, (anomaly, trial.spec))
+        for statement in sorted(trial.executed):
+            self.reaching.setdefault(statement, []).append(trial.spec)
+
+
+def upgrade_space(inquiry: Inquiry) -> SearchSpace:
+    """Return the workloads and faults that both versions support, for runs that start on the base."""
+    space = prepare(replace(inquiry.spec, upgrade_from=inquiry.base), inquiry.until).space
+    old = search_space(replace(inquiry.spec, version=inquiry.base, upgrade_from=inquiry.base))
+    faults = {
+        family: shared
+        for family, shapes in space.faults.items()
+        if (shared := [shape for shape in shapes if shape in old.faults.get(family, ())])
+    }
+    workloads = [name for name in space.workloads if name in old.workloads]
+    return replace(space, workloads=workloads or space.workloads, faults=faults)
+
+
+def on_base(spec: RunSpec) -> RunSpec:
+    """Return the run in which each upgrade only restarts its nodes on the base."""
+    old = upgraded_from(spec)
+    assert old is not None
+    bug, config = old_settings(spec, old)
+    return replace(spec, version=spec.upgrade_from, bug=bug, options={**spec.options, "config": config})
+
+
+def on_new(spec: RunSpec) -> RunSpec:
+    """Return the run in which each upgrade only restarts its nodes on the new version."""
+    return replace(spec, upgrade_from=spec.version or str(root_of(source_of(spec))))
+
+
+def in_arm(spec: RunSpec, arm: str) -> RunSpec:
+    return on_base(spec) if arm == BASE else on_new(spec) if arm == CHANGE else spec
+
+
+class _Upgrades(SimulatedExperiment):
+    """Attributes the failures of simulated upgrades."""
+
+    def __init__(self, inquiry: Inquiry, space: SearchSpace) -> None:
+        super().__init__(inquiry.base)
+        self._inquiry = inquiry
+        self._space = space
+        self._until = 0.0
+        self._until_cpu = 0.0
+
+    def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        return in_arm(spec, arm)
+
+    def cases(self, failed: UpgradeRun, runs: int) -> list[FailureCase]:
+        """Examine the failure of the ``runs``-th run."""
+        self.limits = SHORT._replace(if_unknown=SHORT.if_unknown + DRAWN_PER_RUN * runs)
+        self._until = max(self._inquiry.until, time.monotonic()) + ROUNDS_S
+        self._until_cpu = time.process_time() + ROUNDS_S
+        return self.attribute(
+            ObservedRun(failed.spec, anomalies=failed.signatures, why=failed.error), UPGRADING
+        )
+
+    def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
+        if time.monotonic() > self._until or time.process_time() > self._until_cpu:
+            return []
+        if done < SHORT.if_unknown:
+            return super().repeat(run, arms, done)
+        return [self.round_of(_run(self._space, run.spec.seed + ENOUGH + done), arms)]
+
+
+def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
+    """Run upgrades until there are enough, the time is up, or one fails because of the change."""
+    found = Simulation()
+    upgrades = _Upgrades(inquiry, space)
+    cases: list[FailureCase] = []
+    specs = (_next_run(space, inquiry.seed + number, found) for number in range(ENOUGH))
+    spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
+    with closing(_trials(specs, inquiry)) as trials:
+        for trial in trials:
+            found.add(trial)
+            if trial.signatures and not trial.mismatches:
+                cases += upgrades.cases(trial, found.runs)
+            if any(case.is_new for case in cases):
+                break
+            # However slow the machine is, the first runs are made: without them there is no answer.
+            is_due = inquiry.left_s() < 0 and (
+                found.checked >= CHECKED_MIN or found.runs >= ENOUGH_WITH_BREAK
+            )
+            is_late = inquiry.left_s() < spare_s and found.checked >= CHECKED_MIN
+            if is_due or ((is_late or has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
+                break
+    for case in cases:
+        found.failures.setdefault(upgrades.origin(case), case)
+    return found
+
+
+def _next_run(space: SearchSpace, seed: int, found: Simulation) -> RunSpec:
+    """Return a new run. Every other one has the settings and faults of one that executed a rare statement."""
+    rare = [specs for specs in found.reaching.values() if len(specs) <= RARE * found.runs]
+    if seed % 2 or not rare:
+        return _run(space, seed)
+    draws = Streams(seed).stream("rare")
+    return replace(draws.choice(draws.choice(rare)), seed=seed)
+
+
+def _run(space: SearchSpace, seed: int) -> RunSpec:
+    spec = short_run(space, seed)
+    if seed % LONGER_EVERY:
+        return spec
+    others = [fault for fault in spec.faults if not is_upgrade(fault.family)]
+    return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
+
+
+def _trials(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun, None, None]:
+    """Execute runs, in worker processes if there are several."""
+    if inquiry.jobs == 1 and inquiry.copies is None:
+        with seldom_collecting():
+            yield from map(_trial, specs)
+        return
+
+    def batch() -> Batch | None:
+        some = list(islice(specs, BATCH))
+        return (
+            Batch(f"upgrades from seed {some[0].seed}", partial(_executed, some), some[0]) if some else None
+        )
+
+    with inquiry.pool() as pool:
+        for job, made in results(pool, batch):
+            if isinstance(made, JobError):
+                raise HarnessError(f"{job.name}: {made.message}")
+            yield from made
+
+
+def _executed(specs: Iterable[RunSpec]) -> list[UpgradeRun]:
+    """Execute runs up to the first that cannot be completed, because the others may hang too."""
+    trials = []
+    with seldom_collecting():
+        for spec in specs:
+            trials.append(_trial(spec))
+            if trials[-1].error:
+                break
+    return trials
+
+
+def _trial(spec: RunSpec) -> UpgradeRun:
+    """Execute a run without files."""
+    probes.recent.clear()
+    try:
+        planned, recording, checked = execute(spec)
+    except (Exception, SpentError) as e:  # noqa: BLE001
+        return UpgradeRun(spec, [ERROR], error=one_line(str(e)))
+    nothing = Result("unknown", Compatibility.name)
+    compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)
+    covered = compatibility.coverage
+    reads = planned.workload.reads
+    only_reads = reads.issuperset(planned.workload.requests)
+    has_written = any(op.type == "ok" and (only_reads or op.f not in reads) for op in recording.history)
+    doubts = {one.checker for one in checked if one.verdict == "unknown"} & set(planned.checkers)
+    return UpgradeRun(
+        spec,
+        signatures(checked),
+        compatibility.anomalies,
+        [f"{kind}:{tag}" for kind in (MESSAGE, RECORD) for tag in covered.get(f"{kind}s", ())],
+        # A run this short need not have had a success for every kind of request.
+        is_checked=bool(covered.get("changes"))
+        and has_written
+        and doubts <= {"stats"}
+        and not signatures(checked),
+        executed=frozenset(probes.recent),
+    )

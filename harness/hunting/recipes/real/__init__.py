@@ -1,0 +1,1 @@
+"""The recipes for runs on real clusters, in the order of table.py."""

@@ -1,0 +1,1 @@
+"""Chooses which run a hunt executes next, until its limits are reached."""

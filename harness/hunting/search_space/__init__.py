@@ -1,0 +1,1 @@
+"""What a hunt can choose from: a system's workloads, faults, roles, settings and load."""

@@ -1,0 +1,1 @@
+"""Executes short simulated runs in batches, and measures what they reach."""

@@ -1,0 +1,202 @@
+"""Takes operations from a workload's generator, executes them on client threads, and records them.
+
+As in Jepsen, a thread executes one operation at a time. After an operation with an unknown outcome (``info``), the
+thread gets a new process id: the old id plus ``concurrency``.
+"""
+
+from __future__ import annotations
+
+from bisect import insort
+from collections.abc import Callable, Container
+from functools import partial
+
+from checkers.history import Op
+from harness.planning.random_streams import Stream
+from harness.running.clients.caller import Caller
+from harness.running.clients.leader_routing import LeaderRouting
+from harness.running.clients.request_needs import RequestNeeds
+from harness.running.recording.ledger import Sink
+from harness.runtime import Runtime
+from workloads.generators import PENDING, Context, Gen
+from workloads.port import CallError, CallTimeoutError, Client, Workload
+
+POLL_NS = 1_000_000
+"""how long to wait before a pending generator is asked again, if no operation completes"""
+TXN = "txn"
+BUILT_IN = "workloads."
+"""how the modules of the built-in workloads begin. Other clients may use all of asyncio"""
+PROMPT_DRAWS = 8
+"""how many operations ``prompt`` draws from the generator in search of a read, or of one that is not"""
+
+
+def is_read(op: Op, workload: Workload) -> bool:
+    if op.f == TXN and isinstance(op.value, list):
+        return all(isinstance(part, list) and part[:1] == ["r"] for part in op.value)
+    return op.f in workload.reads
+
+
+class Interpreter:
+    """An executor of one workload's operations. Client state persists between calls to ``run``."""
+
+    def __init__(
+        self,
+        workload: Workload,
+        runtime: Runtime,
+        recorder: Sink,
+        nodes: tuple[str, ...],
+        threads: int,
+        caller: Callable[[int], Caller],
+        stream: Stream,
+        poll_ns: int = POLL_NS,
+        routing: LeaderRouting | None = None,
+        needs: RequestNeeds | None = None,
+    ) -> None:
+        self._needs = needs
+        self._routing = routing
+        self._poll_ns = poll_ns
+        self._workload = workload
+        self._runtime = runtime
+        self._recorder = recorder
+        self._nodes = nodes
+        self._caller_of = caller
+        self._threads = tuple(range(threads))
+        self._processes = {t: t for t in self._threads}
+        self._callers: dict[int, Caller] = {}
+        self._clients: dict[int, Client] = {}
+        self._is_plain = False
+        """whether the clients are known to await only their requests"""
+        self._stream = stream
+        self._asked = self._asked_before = 0
+        self._done = runtime.mailbox()
+        self._generator: Gen | None = None
+        """the state of the generator while ``run`` waits"""
+        self._free = list(self._threads)
+        """the threads without an open operation, in order"""
+        self.on_write: Callable[[str], None] | None = None
+        """called with the node of each acknowledged operation that is not a read"""
+
+    async def run(self, generator: Gen) -> Gen:
+        """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
+        state.
+        """
+        return await self._runtime.run_plain(self._run(generator))
+
+    async def _run(self, generator: Gen) -> Gen:
+        runtime = self._runtime
+        self._asked_before = self._asked
+        while True:
+            now = runtime.now()
+            context = self._context(now)
+            asked = generator.op(context)
+            if asked is None:
+                if len(self._free) == len(self._threads):
+                    return generator
+                deadline = None
+            else:
+                op, after = asked
+                if op is PENDING:
+                    # No operation is ready. Poll again if a thread is free; otherwise wait for a completion.
+                    generator, deadline = after, now + self._poll_ns if context.free else None
+                elif op.time > now:
+                    deadline = op.time
+                else:
+                    generator = after.update(context, self._begin(op, now, may_start=True))
+                    continue
+            self._generator = generator
+            completed = await runtime.receive(self._done, deadline)
+            generator, self._generator = self._generator, None
+            if completed is not None:
+                thread, completion = completed
+                if thread not in self._free:
+                    insort(self._free, thread)
+                if completion.type == "info":
+                    self._processes[thread] = completion.process + len(self._threads)
+                generator = generator.update(self._context(runtime.now()), completion)
+
+    def prompt(self, node: str, read: bool, stream: Stream | None = None) -> bool:
+        """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
+        time. Return whether it did. With ``stream``, the operation is drawn from that, and clients are reused.
+        """
+        generator, now = self._generator, self._runtime.now()
+        context = self._context(now)
+        context.stream = stream or self._stream
+        own = self.threads_of((node,))
+        context.free = tuple(thread for thread in context.free if thread in own)
+        if stream is not None:  # most clients are a reserve, and a session of one request checks nothing
+            context.free = context.free[:2]
+        for _ in range(PROMPT_DRAWS if generator is not None and context.free else 0):
+            assert generator is not None
+            op, after = generator.op(context) or (PENDING, generator)
+            if op is PENDING or op.type != "invoke":
+                break
+            if is_read(op, self._workload) == read or not (self._workload.reads or op.f == TXN):
+                self._generator = after.update(context, self._begin(op, now, may_start=False))
+                self.wake()
+                return True
+        return False
+
+    def wake(self) -> None:
+        """Make ``run`` ask the generator again."""
+        if self._generator is not None:
+            self._done.put(None)
+
+    def threads_of(self, nodes: Container[str]) -> list[int]:
+        """Return the clients whose usual node is one of ``nodes``."""
+        return [thread for thread in self._threads if self._nodes[thread % len(self._nodes)] in nodes]
+
+    def _context(self, now: int) -> Context:
+        return Context(
+            now, self._threads, tuple(self._free), self._processes, self._stream, self._asked_before
+        )
+
+    def _begin(self, op: Op, now: int, *, may_start: bool) -> Op:
+        """Record an invocation and start executing it. An ``info`` op is only an annotation: it is recorded, not
+        executed. With ``may_start``, the execution may begin, and even end, within this call.
+        """
+        op.time = now
+        if op.type == "info":
+            return self._recorder.record(op)
+        assert isinstance(op.process, int)
+        thread = op.process % len(self._threads)
+        if thread in self._free:
+            self._free.remove(thread)
+        self._asked += 1
+        if not op.node and self._nodes:  # drivers choose their own nodes
+            op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
+        self._recorder.record(op)
+        spawn = self._runtime.spawn_plain if may_start and self._is_plain else self._runtime.spawn
+        spawn(self._perform(op, thread))
+        return op
+
+    async def _perform(self, op: Op, thread: int) -> None:
+        """Make one operation's request and record its completion the moment it is known."""
+        assert isinstance(op.process, int)
+        if thread not in self._clients:
+            client = self._clients[thread] = self._workload.client()
+            self._is_plain = type(client).__module__.startswith(BUILT_IN)
+        if op.process not in self._callers:
+            self._callers.pop(op.process - len(self._threads), None)
+            self._callers[op.process] = self._caller_of(op.process)
+        definite = op.f in self._workload.reads
+        completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
+        caller = self._callers[op.process]
+        if self._needs is not None:
+            caller.on_request = partial(self._needs.add, op.index)
+        try:
+            completion = await self._clients[thread].invoke(op, op.node or "", caller)
+            if completion.type == "ok" and completion.node == op.node:
+                completion.node = caller.answered_by or op.node
+        except CallTimeoutError as e:
+            completion.error = str(e)
+            completion.type = "fail" if definite else "info"
+        except CallError as e:
+            completion.error = [e.code, e.text]
+            completion.statements = e.statements
+            completion.type = "fail" if definite or e.definite else "info"
+        completion.time = self._runtime.now()
+        self._recorder.record(completion)
+        if self._routing is not None:
+            self._routing.completed(thread, completion)
+        if self.on_write is not None and completion.type == "ok" and not is_read(op, self._workload):
+            self.on_write(completion.node or "")
+        self._done.put((thread, completion))

@@ -1,0 +1,1 @@
+"""Calls the setup, drivers and checks that a user has written (docs/drivers.md)."""

@@ -1,0 +1,1 @@
+"""Decides when a run's main phase and its quiet period end."""

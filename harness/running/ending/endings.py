@@ -1,0 +1,167 @@
+"""How a run gets from its main phase to its final reads: after fixed times, or as soon as the system is well."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import Protocol, cast
+
+from checkers.faults import away
+from checkers.faults import faults as recorded_faults
+from harness.planning.environment import Cluster
+from harness.planning.plan import Plan
+from harness.planning.spec import SECOND
+from harness.planning.timeouts import allowance_s, quiet_s, settle_s
+from harness.planning.upgrades import is_upgrade
+from harness.running.clients.client_threads import Interpreter
+from harness.running.clients.requests import is_written
+from harness.running.ending.early_end import ClusterWithPositions, EarlyEnd, UntilWell, await_backlog
+from harness.running.ending.recovery_wait import await_allowance, write_patience_ns
+from harness.running.faults.nemesis_driver import AwaitedWrite
+from harness.running.recording.ledger import Ledger
+from harness.running.verdict.online_checking import Until
+from nemeses.types.membership import UNFINISHED
+from workloads.generators import Gen, time_limit
+
+
+class Probed(Protocol):
+    def is_settled(self, gone: Container[str]) -> bool:
+        """Return whether the nodes that are not ``gone`` are ready and, if they have roles, exactly one leads."""
+
+
+class Ending:
+    """The usual ending: the main phase lasts ``time_limit``, and a quiet period follows."""
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
+        self._planned = planned
+        self._cluster = cluster
+        self._ledger = ledger
+        self.quiet_until_ns = 0
+        """when the whole quiet period is over, even if the run did not wait for that"""
+
+    def limited(self, main: Gen) -> Gen:
+        """Return the operations of ``main`` up to the end of the main phase."""
+        return time_limit(int(self._planned.spec.time_limit * SECOND), main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        """Return when the main phase may end. All faults have healed, and the time limit is at ``limit_ns``."""
+
+    def gone(self) -> frozenset[str]:
+        """Return the nodes that get no more requests."""
+        return away(recorded_faults(self._ledger.faults))
+
+    async def rest(self) -> None:
+        """Wait for the quiet period to pass. Its part beyond ``spec.quiet`` is only for a system that is not well."""
+        planned, cluster = self._planned, self._cluster
+        self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
+        repeats_reads = not (
+            planned.spec.operations or planned.spec.drivers or "settle_s" in planned.sut.stated
+        )
+        if planned.sut.is_probed and repeats_reads:
+            await self._rest_for(planned.spec.quiet)
+            if self._is_well():
+                return
+        await cluster.rest_until(self.quiet_until_ns)
+
+    def _is_well(self) -> bool:
+        """Return whether a write has succeeded since the last fault, and the nodes report nothing unsettled."""
+        reads = self._planned.workload.reads
+        has_served = any(is_written(op, reads) for op in self._ledger.since_last_fault)
+        return has_served and cast("Probed", self._cluster).is_settled(self.gone())
+
+    async def await_recovery(self, gone: frozenset[str]) -> None:
+        """Give a system whose requests still fail the rest of its allowance."""
+        await await_allowance(self._planned, self._cluster, self._ledger, gone)
+
+    async def _rest_for(self, seconds: float) -> None:
+        await self._cluster.rest_until(self._cluster.now() + int(seconds * SECOND))
+
+
+class WaitingEnding(Ending):
+    """The ending of a run whose faults may come late. Clients go on until the last one has healed."""
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
+        super().__init__(planned, cluster, ledger)
+        self._end_ns: int | None = None
+
+    def limited(self, main: Gen) -> Gen:
+        return Until(lambda: self._end_ns is not None and self._cluster.now() >= self._end_ns, main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        self._end_ns = limit_ns
+        interpreter.wake()
+
+
+class ShortEnding(Ending):
+    """The ending of a short run (option ``short``), which watches the replicas instead of waiting for fixed times.
+
+    If the run's operations are written down, they say when its main phase ends.
+    """
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> None:
+        super().__init__(planned, cluster, ledger)
+        self._simulated = cast("ClusterWithPositions", cluster)  # ``short_ns`` is 0 in any other environment
+        self._early = None if planned.spec.operations else EarlyEnd(reads)
+
+    def limited(self, main: Gen) -> Gen:
+        return main if self._early is None else UntilWell(self._early, main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        if self._early is None:
+            return
+        await self._cluster.sleep_until(limit_ns)
+        nodes = remaining(self._cluster, self._ledger)
+        allowance_ns = int(allowance_s(self._planned) * SECOND)
+        await self._early.wait(self._simulated, interpreter, nodes, self._planned.spec.short_ns, allowance_ns)
+
+    def gone(self) -> frozenset[str]:
+        """Include the spares, on which the few final requests are not spent."""
+        return super().gone() | set(self._cluster.nodes).difference(remaining(self._cluster, self._ledger))
+
+    async def rest(self) -> None:
+        await self._rest_for(quiet_s(self._planned) if self._early is None else settle_s(self._planned))
+        await await_backlog(self._simulated, self._planned.spec.short_ns)
+
+    async def await_recovery(self, gone: frozenset[str]) -> None:
+        """Do nothing, because the run has waited in its main phase."""
+
+
+def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
+    """Return what the faults of a real cluster wait for: long enough to prove an outage."""
+    spec = planned.spec
+    if spec.simulated or spec.operations or planned.sut.is_application:
+        return None
+    if not any(fault.waits_for_service for fault in planned.schedule.faults):
+        return None
+    if any(fault.after_write or fault.until_write for fault in planned.schedule.faults):
+        # The heal would end the outage, and nodes that say they are not ready have three allowances.
+        return AwaitedWrite(reads, 2 * write_patience_ns(planned))
+    return AwaitedWrite(reads, write_patience_ns(planned))
+
+
+def _upgrades_in_real_time(planned: Plan) -> bool:
+    """No step of an upgrade is skipped, so with slow starts the last ones come after the time limit."""
+    is_upgraded = any(is_upgrade(fault.family) for fault in planned.schedule.faults)
+    return is_upgraded and not (planned.spec.simulated or planned.spec.operations)
+
+
+def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> Ending:
+    """Return the ending that the run asks for. ``reads`` names the workload's read-only operations."""
+    if planned.spec.short_ns:
+        return ShortEnding(planned, cluster, ledger, reads)
+    if planned.sut.is_application or awaited_write(planned, reads) or _upgrades_in_real_time(planned):
+        return WaitingEnding(planned, cluster, ledger)
+    return Ending(planned, cluster, ledger)
+
+
+def remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
+    """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
+    faults = recorded_faults(ledger.faults)
+    logs = (
+        fault.evidence.get(log, ())
+        for fault in faults
+        if fault.family == "membership"
+        for log in ("changes", "undone")
+    )
+    members = cluster.members if all(map(UNFINISHED.isdisjoint, logs)) else cluster.nodes
+    gone = away(faults)
+    return [node for node in members if node not in gone]

@@ -1,0 +1,1 @@
+"""Injects a run's faults, and records their effects."""

@@ -1,0 +1,96 @@
+"""Counts the crashes at each crash point. Runs share the counts through a file to which they append lines."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from harness.storage.store import slug
+
+POINTS_MAX = 10_000
+"""Further points are ignored. Only a program whose file names or log lines contain random words has so many."""
+HELD = "hold"
+"""``how`` for a turn of holds, after which nothing crashed"""
+
+Point = tuple[str, str]
+"""the role of a node, and the name of the point"""
+
+
+def tally_file(campaign: Path, system: str) -> Path:
+    """Return the file in a campaign's folder that its runs of a system share."""
+    return campaign / f"points-{slug(Path(system).name)}.jsonl"
+
+
+class TallyLine(msgspec.Struct, omit_defaults=True):
+    """A line of the file: a point was seen or, if ``how`` is given, a node was crashed there."""
+
+    role: str
+    point: str
+    how: str = ""
+    hold_ms: int = 0
+    workload: str = ""
+
+
+class PointTally:
+    """The points that this run has seen and tried, and those of the runs that share the file at ``path``.
+
+    ``crashes`` counts only the runs of ``workload``, because another workload may be blind to what a crash did.
+    """
+
+    def __init__(self, path: Path | None = None, workload: str = "") -> None:
+        self._workload = workload
+        self._path = path
+        self._offset = 0
+        self.seen: set[Point] = set()
+        self.tried: set[Point] = set()
+        self.total = 0
+        """the number of crashes"""
+        self._crashes: Counter[tuple[Point, str, int | None]] = Counter()
+
+    def crashes(self, point: Point, how: str, hold_ms: int | None = None) -> int:
+        """Return how often nodes were crashed in this way at a point: after the given hold, or after any."""
+        return self._crashes[point, how, hold_ms]
+
+    def see(self, point: Point) -> bool:
+        """Note a point, and return whether it had been seen before."""
+        is_known = point in self.seen
+        if not is_known and len(self.seen) < POINTS_MAX:
+            self._add(TallyLine(*point))
+        return is_known
+
+    def count(self, point: Point, how: str, hold_ms: int) -> None:
+        self._add(TallyLine(*point, how, hold_ms, self._workload))
+
+    def refresh(self) -> None:
+        """Read what runs have added to the file."""
+        if self._path is None:
+            return
+        with suppress(OSError), self._path.open("rb") as file:
+            file.seek(self._offset)
+            *lines, _unfinished = file.read().split(b"\n")
+            for line in lines:
+                self._offset += len(line) + 1
+                with suppress(msgspec.MsgspecError):
+                    self._apply(msgspec.json.decode(line, type=TallyLine))
+
+    def _add(self, line: TallyLine) -> None:
+        if self._path is not None:
+            with suppress(OSError):  # on another machine the folder does not exist, and the run counts alone
+                with self._path.open("ab", buffering=0) as file:
+                    file.write(msgspec.json.encode(line) + b"\n")
+                self.refresh()
+                return
+        self._apply(line)
+
+    def _apply(self, line: TallyLine) -> None:
+        point = line.role, line.point
+        if line.how != HELD:  # holds have further points, at which no node is crashed
+            self.seen.add(point)
+        if line.how not in ("", HELD):
+            self.tried.add(point)
+            self.total += 1
+        if line.how and line.workload == self._workload:
+            self._crashes.update([(point, line.how, line.hold_ms), (point, line.how, None)])

@@ -1,0 +1,1 @@
+"""Records a run's operations, and measures its outages and its use of the machine."""
