@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Literal, NamedTuple
 
 from harness.comparing.significance import fisher
+from harness.diagnosis import declared
 from harness.diagnosis.identity import Identity
 from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
@@ -74,6 +75,14 @@ class ObservedRun:
     def counts(self) -> bool:
         """Whether it is known to have failed or not, so that it counts in a comparison."""
         return self.is_checked or not self.unknown
+
+    @property
+    def is_definite(self) -> bool:
+        """Whether its worst failure is a crash or a wrong result, which no slow machine can cause."""
+        if not self.anomalies:
+            return False
+        worst = self.failure(self.anomalies[0])
+        return bool(worst.crash) or not declared.of_signature(worst.sign).is_timing
 
     def failure(self, signature: str) -> Identity:
         """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""

@@ -21,6 +21,7 @@ from harness.gating.real.executing import runs as real_runs
 from harness.gating.real.executing.repeated_lines import repeated_lines
 from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.failures.rare_failures import RUNS_MAX
+from harness.gating.real.failures.repetition_queue import QueuedRun, Urgency
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.failures.stronger_schedules import stronger_schedules
 from harness.gating.real.versions.subject import Subject
@@ -30,6 +31,7 @@ from nemeses.schedule import check_faults
 from tests.text import mentions
 
 LOST, OUTAGE = "set-full:lost", "progress:no-progress-after-heal"
+STALE = "linearizability:nonlinearizable"
 SECOND = 1_000_000_000
 
 
@@ -209,6 +211,13 @@ def test_a_reworded_log_line_makes_no_failure_new_and_is_searched_for_once():
         cases = attribution.examine(RealRun(SPEC, **outage(lines[CHANGE])))
         assert answer_to(attribution, cases).verdict == "valid"
         assert any(name.startswith("search") for name, _ in runs.ended) == is_searched
+
+
+def test_a_wrong_result_precedes_an_outage_until_its_repetitions_show_nothing():
+    def queued(anomaly, **fields):
+        return QueuedRun(RealRun(SPEC, anomalies=[anomaly]), CHANGE, lambda _: Urgency.UNDECIDED, **fields)
+
+    assert queued(STALE).rank() < queued(OUTAGE).rank() < queued(STALE, fruitless=1).rank()
 
 
 def test_an_old_failure_gets_no_repetition_while_another_is_undecided():

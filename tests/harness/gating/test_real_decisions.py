@@ -170,10 +170,17 @@ def test_only_light_pairs_run_at_once(use, pairs):
 
 def test_a_failed_node_that_spins_leaves_room_for_further_pairs():
     runs = Runs(SimpleNamespace(capacity=lambda: 6), Path(), math.inf)
-    spinning = RealRun(RunSpec(nodes=3), anomalies=[LOST], entry=SimpleNamespace(use=Use(60, 60_000, 1)))
+    spinning = RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 60_000, 1)), **crashed(""))
     passed = RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 1, 1)))
     assert runs.pairs_that_fit([spinning]) == 2
     assert runs.pairs_that_fit([spinning, passed]) >= 2
+
+
+@pytest.mark.parametrize(("crash", "pairs"), [("", 2), ("log not found", 4)])
+def test_a_crash_is_repeated_on_more_clusters_than_an_outage(crash, pairs):
+    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
+    heavy = SimpleNamespace(use=Use(60, 60_000, 1))
+    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3), entry=heavy, **crashed(crash))]) == pairs
 
 
 def crashed(reason, sign="progress:dead-node"):

@@ -192,6 +192,7 @@ class Runs:
 
         A failure that a lack of CPU may explain is unsound only on the base, where it would excuse a new one. Failed
         nodes often spin, so their use counts only if no run has passed, and then leaves room for two pairs.
+        A definite failure shows on a busy machine too, so it gets twice the clusters.
         """
         uses = [run.entry.use for run in ended if isinstance(run, RealRun) and run.entry and run.entry.use]
         is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
@@ -203,6 +204,8 @@ class Runs:
         clusters = SideBySide(None, heaviest, most, nodes=ended[0].spec.nodes).limit
         if not (passed or saturates(ended[0].spec)):
             clusters = max(clusters, min(most, 2 * PAIR))
+        if any(run.is_definite for run in ended) and not saturates(ended[0].spec):
+            clusters = min(most, 2 * clusters)
         return max(1, clusters // PAIR)
 
     def execute(

@@ -51,15 +51,17 @@ class QueuedRun:
             self._release()
         self._release = release
 
-    def rank(self) -> tuple[Urgency, float, int]:
+    def rank(self) -> tuple[Urgency, float, int, bool]:
         """The schedule that is nearest to a proof goes first, and one that shows nothing lets others pass.
 
+        Among equals, a crash or a wrong result precedes an outage, whose runs are slower and more often starved.
         Old failures take few turns, and keep their order.
         """
         urgency = self.urgency(self)
         if urgency is Urgency.OLD:
-            return urgency, 0.0, 0
-        return urgency, -max(FAINT_LEAD, self.schedule.lead(self.arm)), self.fruitless
+            return urgency, 0.0, 0, False
+        lead = max(FAINT_LEAD, self.schedule.lead(self.arm))
+        return urgency, -lead, self.fruitless, not self.run.is_definite
 
 
 class RepetitionQueue:
