@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 import tomllib
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -26,6 +27,8 @@ from harness.shrinking.regression import regression
 from harness.storage.provenance import PACKAGES
 
 ROOT = Path(__file__).parents[1]
+
+MAIN_PACKAGES = ("harness/running", "harness/campaigns", "harness/hunting", "harness/gating")
 
 FLEET_CLIENTS = (
     "fleet/client.py",
@@ -398,9 +401,45 @@ def test_every_page_is_in_the_readme() -> None:
     assert [page.name for page in (ROOT / "docs").glob("*.md") if f"(docs/{page.name})" not in text] == []
 
 
+def listed_directories(page: str) -> set[str]:
+    """Return the directories that a page's list items name. The first of an item is the parent of its others."""
+    directories = set()
+    for item in re.findall(r"^- .*(?:\n  .*)*", page, re.MULTILINE):
+        named = re.findall(r"`([\w/]+)/`", item)
+        directories.update(named[:1])
+        directories.update(f"{named[0]}/{name}" for name in named[1:])
+    return directories
+
+
 def test_the_architecture_page_lists_every_package() -> None:
-    text = (ROOT / "docs" / "ARCHITECTURE.md").read_text()
-    for package in sorted(
-        p.parent.relative_to(ROOT).as_posix() for p in sources(*PACKAGES) if p.name == "__init__.py"
-    ):
-        assert f"`{package}`" in text or f"`{package}/`" in text, package
+    listed = listed_directories((ROOT / "docs" / "ARCHITECTURE.md").read_text())
+    packages = {
+        path.parent.relative_to(ROOT).as_posix() for path in sources(*PACKAGES) if path.name == "__init__.py"
+    }
+    assert sorted(packages - listed) == [], "missing from the page"
+    assert sorted(listed - packages) == [], "not a package"
+
+
+def test_a_subpackage_is_listed_only_under_its_own_parent() -> None:
+    page = "- `a/` has `output/`\n  and `b/c/`.\n- `d/` has `run.py`.\n\nSee `e/`.\n"
+    assert listed_directories(page) == {"a", "a/output", "a/b/c", "d"}
+
+
+def repeated_classes(modules: dict[str, ast.Module]) -> dict[str, list[str]]:
+    """Map each name that several top-level classes have to their modules."""
+    defined_in = defaultdict(list)
+    for module, tree in modules.items():
+        for statement in tree.body:
+            if isinstance(statement, ast.ClassDef):
+                defined_in[statement.name].append(module)
+    return {name: places for name, places in defined_in.items() if len(places) > 1}
+
+
+def test_a_class_name_means_one_thing_in_runs_campaigns_hunts_and_gates() -> None:
+    assert repeated_classes({str(path): parsed(path) for path in sources(*MAIN_PACKAGES)}) == {}
+
+
+def test_only_top_level_classes_count_as_repeated() -> None:
+    first = ast.parse("class Trial: ...\nclass Run: ...")
+    second = ast.parse("class Trial:\n    class Run: ...")
+    assert repeated_classes({"first": first, "second": second}) == {"Trial": ["first", "second"]}
