@@ -1,6 +1,6 @@
 """The interface of an environment: where nodes run, which faults it supports, and how it executes a run.
 
-Each environment is a module with an ``ENVIRONMENT`` constant, registered in ``harness.planning.spec.ENVIRONMENTS``.
+Each environment is a module with an ``ENVIRONMENT`` constant, and has a row in ``harness.planning.traits``.
 """
 
 from __future__ import annotations

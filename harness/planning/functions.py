@@ -139,7 +139,7 @@ def _is_plain(function: Any, parameters: list[str]) -> bool:
 def check_functions(spec: RunSpec, sut: SystemUnderTest) -> None:
     """Raise UsageError if the run's functions do not fit its system or workload, or if it lacks some."""
     for kind in PARAMETERS:
-        if functions_of(spec, kind) and (sut.adapter is None or spec.env == "ssh"):
+        if functions_of(spec, kind) and (sut.adapter is None or spec.traits.has_remote_hosts):
             raise UsageError(
                 f"{kind}: functions need a client file or a Compose file that runs on this machine"
             )

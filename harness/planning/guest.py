@@ -10,7 +10,9 @@ from harness.planning.spec import RunSpec
 
 def with_timing(spec: RunSpec, seed: int) -> RunSpec:
     """Return a guest's run with the same faults and operations, and another timing. Any other run has that anyway."""
-    return replace(spec, options={**spec.options, GUEST_SEED.name: seed}) if spec.env == "vm" else spec
+    if not spec.traits.has_seeded_timing:
+        return spec
+    return replace(spec, options={**spec.options, GUEST_SEED.name: seed})
 
 
 def attempt(spec: RunSpec, number: int) -> RunSpec:
@@ -20,7 +22,7 @@ def attempt(spec: RunSpec, number: int) -> RunSpec:
 
 def natively(spec: RunSpec) -> RunSpec:
     """Return a guest's run for local processes, on which times can be measured. Any other run stays as it is."""
-    if spec.env != "vm":
+    if not spec.traits.is_guest:
         return spec
     of_guest = {name for name, option in OPTIONS.items() if option.scope is GUEST}
     options = {name: value for name, value in spec.options.items() if name not in of_guest}

@@ -28,7 +28,7 @@ from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
 from harness.planning.rounds import check_rounds
-from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, VERSIONED_ENVIRONMENTS, RunSpec
+from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, RunSpec
 from harness.planning.stated_durations import FAULTY_PERCENT, with_room
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
@@ -306,7 +306,7 @@ def _check_versions(planned: Plan) -> None:
             continue  # the environment looks for the version
         if planned.system is None:
             raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")
-        if spec.env not in VERSIONED_ENVIRONMENTS:
+        if not spec.traits.can_run_protocol_versions:
             raise UsageError(
                 f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim` or `process`"
             )

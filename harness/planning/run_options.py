@@ -44,12 +44,13 @@ class Scope(NamedTuple):
 EVERY_RUN = Scope("", lambda _spec, _sut: True)
 SIMULATION = Scope("in simulation", lambda spec, _: spec.simulated)
 REAL_CLUSTERS = Scope("to real clusters", lambda spec, _: not spec.simulated)
-DOCKER = Scope("in Docker", lambda spec, _: spec.env == "docker")
+DOCKER = Scope("in Docker", lambda spec, _: spec.traits.has_containers)
 PROTOCOL_IN_DOCKER = Scope(
-    "to a protocol in Docker", lambda spec, sut: spec.env == "docker" and not sut.adapter
+    "to a protocol in Docker", lambda spec, sut: spec.traits.has_containers and not sut.adapter
 )
 THIRD_PARTY_IN_DOCKER = Scope(
-    "to a third-party system in Docker", lambda spec, sut: spec.env == "docker" and sut.adapter is not None
+    "to a third-party system in Docker",
+    lambda spec, sut: spec.traits.has_containers and sut.adapter is not None,
 )
 THIRD_PARTY_PROCESSES = Scope(
     "to the processes of third-party systems and Maelstrom nodes",
@@ -64,10 +65,10 @@ PROTOCOL_OVER_TCP = Scope(
         and sys.platform == "linux"
     ),
 )
-GUEST = Scope("in the environment `vm`", lambda spec, _: spec.env == "vm")
+GUEST = Scope("in the environment `vm`", lambda spec, _: spec.traits.is_guest)
 WITH_NETEM = Scope(
     "to a protocol in Docker, or a third-party system in the environment `vm`",
-    lambda spec, sut: spec.env == ("vm" if sut.adapter else "docker"),
+    lambda spec, sut: spec.traits.is_guest if sut.adapter else spec.traits.has_containers,
 )
 POLLED = Scope("to third-party systems and Maelstrom nodes", lambda _, sut: "settle_s" not in sut.stated)
 COMPOSE_FILES = Scope("to a Compose file", lambda spec, _: spec.bin is None and is_compose(spec.system))

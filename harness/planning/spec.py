@@ -7,17 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args
 
 import msgspec
 
+from harness.planning.traits import TRAITS, Traits, traits_of
 from nemeses.fault import Fault
 from nodes.promises import numbered
 from workloads.invocation import Invocation
 
-ENVIRONMENTS: dict[str, tuple[str, str]] = {
-    "sim": ("harness.sim.environment", "harness.sim.environment"),
-    "process": ("harness.live.processes.environment", "harness.live.third_party.processes"),
-    "docker": ("harness.live.containers.environment", "harness.live.third_party.containers"),
-    "ssh": ("harness.live.hosts.environment", "harness.live.hosts.environment"),
-    "vm": ("harness.vm.environment", "harness.vm.environment"),
-}
+ENVIRONMENTS = {name: (traits.module, traits.third_party_module) for name, traits in TRAITS.items()}
 """environment name -> (module for built-in systems and Maelstrom binaries, module for third-party systems)"""
 
 if TYPE_CHECKING:
@@ -32,8 +27,6 @@ SECOND = 1_000_000_000
 MS = 1_000_000
 VERSION_FIELDS = ("version", "upgrade_from")
 """the fields of ``RunSpec`` that name a version of the protocol"""
-VERSIONED_ENVIRONMENTS = ("sim", "process")
-"""the environments that can run another version"""
 
 
 class Flag(msgspec.Struct, frozen=True):
@@ -166,14 +159,19 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
             self.nodes = sum(map(len, self.groups.values()))
 
     @property
+    def traits(self) -> Traits:
+        """The traits of the run's environment."""
+        return traits_of(self.env)
+
+    @property
     def simulated(self) -> bool:
         """Whether the run uses the deterministic simulator rather than a real cluster."""
-        return self.env == "sim"
+        return self.traits.is_simulated
 
     @property
     def has_local_processes(self) -> bool:
         """Whether the nodes are processes beside the harness, on this machine or in a guest."""
-        return self.env in ("process", "vm")
+        return self.traits.has_local_processes
 
     @property
     def functions(self) -> list[str]:

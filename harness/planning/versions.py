@@ -358,7 +358,7 @@ def pinned(spec: RunSpec) -> RunSpec:
     named = {field: version for field in VERSION_FIELDS if (version := getattr(spec, field)) is not None}
     if named and (spec.bin is not None or is_third_party(spec)):
         paths = {field: str(Path(one).resolve()) for field, one in named.items() if os.path.isdir(one)}  # noqa: PTH112
-        return spec if spec.env == "docker" else replace(spec, **paths)
+        return spec if spec.traits.has_containers else replace(spec, **paths)
     for field in (*VERSION_FIELDS, "checks_from"):
         if (version := getattr(spec, field)) is not None and not _COMMIT.fullmatch(version):
             with as_usage_error(UsageError, f"{field}: "):

@@ -18,6 +18,7 @@ from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
+from harness.planning.traits import Traits, traits_of
 from harness.storage.history_cache import read_run
 from nemeses.phrases import mapping
 
@@ -34,6 +35,11 @@ class Run(msgspec.Struct):
     summary: dict[str, Any]
     schedule: list[dict[str, Any]]
     notes: list[str]
+
+    @property
+    def traits(self) -> Traits:
+        """The traits of the run's environment. A run that names none was simulated."""
+        return traits_of(str(self.spec.get("env", "sim")))
 
     def lanes(self) -> int:
         """Return the number of client threads. Process p belongs to thread p mod that number."""
