@@ -157,14 +157,14 @@ def of_run(run: Run) -> Case:
         tolerance=tolerance if isinstance(tolerance, int) else None,
         has_own_log=system.has_wal,
         is_uncalibrated="recovery_s" not in system.stated
-        and run.spec.get("env", "sim") != "sim"
+        and not run.traits.is_simulated
         and not run.spec.get("recovery_s"),
         smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
         is_led=system.forwards,
         sends_malformed=bool(mapping(run.spec.get("options")).get("malformed")),
         delivered=delivered if isinstance(delivered := world.get("delivered"), int) else 0,
-        is_real=run.spec.get("env", "sim") != "sim",
+        is_real=not run.traits.is_simulated,
         stand_ins=stand_ins.of_spec(run.spec),
     )
 

@@ -112,7 +112,7 @@ class Checkup:
         space = self._with_stated(search_space(spec, choices.workloads, choices.nemesis))
         if space.system.is_probed and not space.system.is_application:
             self.on_step("starting a cluster, and sending it requests")
-            with self._limited(may_build_images=spec.env == "docker"):
+            with self._limited(may_build_images=spec.traits.has_containers):
                 self._add_examination(examine(space, say))
         if has_problem(self.rows):
             return
@@ -148,7 +148,7 @@ class Checkup:
             setup_mistakes.START: f"a cluster of {found.nodes} started in {found.start_s:.1f} s",
             setup_mistakes.REQUESTS: f"{served} requests of {found.workload} succeeded",
         }
-        if self.subject.spec.env == "docker":  # it may have built its images
+        if self.subject.spec.traits.has_containers:  # it may have built its images
             self._until += found.start_s
         for part in found.checked:
             own = [one for one in found.mistakes if one.part == part]
@@ -175,7 +175,7 @@ class Checkup:
     def _prepared(self) -> Prepared:
         spec, choices = self.subject.spec, self.subject.choices
         began = time.monotonic()
-        builds_images = spec.env == "docker" and not self.rows
+        builds_images = spec.traits.has_containers and not self.rows
         with self._limited(may_build_images=builds_images):
             prepared = prepare(
                 replace(spec, seed=1),

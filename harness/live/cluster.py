@@ -186,7 +186,7 @@ class LiveCluster(LiveRuntime):
         self.files.on(disk_events.FILE, self._disk_events.poll)
         self._control_id = 0
         self._restarting: set[str] = set()
-        self._has_plain_disk = spec.env == "process"
+        self._has_plain_disk = spec.traits.has_native_processes
         """whether the nodes write to this machine's disk, and no fault has interfered with that yet"""
         """the nodes that have crashed, and that an operator will restart"""
         self._own_clients = {CONTROL}

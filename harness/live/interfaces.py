@@ -44,7 +44,7 @@ def _no_packet_relay(_: Subject) -> str:
 
 def _no_fake_clock(subject: Subject) -> str:
     """Return why no preloaded library can set the clocks of the run's programs, or "" if one can."""
-    if subject.spec.env == "vm":  # the guest's kernel sets them
+    if subject.spec.traits.is_guest:  # the guest's kernel sets them
         return ""
     if not faketime.is_available():
         return faketime.MISSING

@@ -184,7 +184,8 @@ def _evidence(found: Findings, history_file: Path | None) -> Iterator[str]:
 
 
 def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
-    shrunk, is_real = read_shrunk(run.folder), run.spec.get("env", "sim") != "sim"
+    shrunk = read_shrunk(run.folder)
+    is_real = not run.traits.is_simulated
     times = f" --times {max(shrunk.repeats, 2) if shrunk else TIMES}" if is_real else ""
     steps = [
         f"tar xf {ARCHIVE} && cd {TOP}",
@@ -196,9 +197,11 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
             f"mkdir -p {quote(str(Path(place).parent))} && touch {quote(place)}"
             for place in archive.files_to_fill
         ),
-        *["pip install -r requirements.txt"] * bool(archive.requirements),
-        *["splitbrain vm build --download"] * (run.spec.get("env") == "vm"),
     ]
+    if archive.requirements:
+        steps.append("pip install -r requirements.txt")
+    if run.traits.is_guest:
+        steps.append("splitbrain vm build --download")
     if not archive.local_objects:
         steps.append(f"splitbrain replay run{times}")
     elif archive.test_command:
@@ -213,7 +216,9 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
             f" It recurred in {shrunk.recurred} of {shrunk.reruns} runs." if shrunk and shrunk.reruns else ""
         )
         out.line("Timing varies,", f"so not every replay may fail.{rate}")
-    programs = [*archive.files.programs, *["Docker"] * (run.spec.get("env") == "docker")]
+    programs = list(archive.files.programs)
+    if run.traits.has_containers:
+        programs.append("Docker")
     programs += [Path(name).name for name in archive.programs]
     own = {path.name for path in archive.files.found}
     out.line("- Install on the PATH:", ", ".join(name for name in dict.fromkeys(programs) if name not in own))

@@ -57,7 +57,7 @@ def run_report(folder_: Path) -> Path:
         notes=[*([prose.sentence(starved)] if starved else []), *_turning_point(run.folder), *run.notes],
         tested=tested(run, redactor),
         redactor=redactor,
-        replay_command=_replay_command(run, run.folder) if run.spec.get("env", "sim") == "sim" else "",
+        replay_command=_replay_command(run, run.folder) if run.traits.is_simulated else "",
         smallest_page=f"{FOLDER}/report.html",
         smallest_command=_replay_command(run, run.folder / FOLDER),
     )

@@ -51,8 +51,7 @@ class Tested(msgspec.Struct):
 def tested(run: Run, redactor: Redactor) -> Tested:
     spec, launches = run.spec, read_launches(run.folder)
     name = Path(str(spec.get("bin") or spec.get("system", "raft"))).name
-    where = {"sim": "in simulation", "process": "as processes", "docker": "in containers", "ssh": "over SSH"}
-    nodes = f"{prose.count(len(run.nodes()), 'node')} {where.get(str(spec.get('env', 'sim')), '')}".strip()
+    nodes = f"{prose.count(len(run.nodes()), 'node')} {run.traits.where}".strip()
     if name.endswith((".yaml", ".yml")) and (groups := mapping(spec.get("groups"))):
         name += f" ({prose.listing(list(map(str, groups)), 8)})"
     settings = {key: spec.get(key) for key in ("bug", "args", "promises")}
@@ -84,12 +83,7 @@ def _libraries(run: Run) -> str:
 def _name(run: Run) -> str:
     """Name a client file's system by its library, its declared version or its banner, and any other by its file."""
     file = Path(str(run.spec.get("bin") or run.spec.get("system")))
-    if (
-        file.suffix != ".py"
-        or run.spec.get("bin")
-        or run.made_by.get("roles")
-        or run.spec.get("env", "sim") == "sim"
-    ):
+    if file.suffix != ".py" or run.spec.get("bin") or run.made_by.get("roles") or run.traits.is_simulated:
         return file.name
     if libraries := _libraries(run):
         return libraries
@@ -128,7 +122,7 @@ def _versions(run: Run) -> Iterator[str]:
 def _hashed(run: Run, system: str, digest: str) -> str:
     """Describe the hash of a program or a protocol. That of a client file is no version of the system."""
     name = Path(str(run.spec.get("bin") or system)).name
-    if run.spec.get("bin") or run.made_by.get("roles") or run.spec.get("env", "sim") == "sim":
+    if run.spec.get("bin") or run.made_by.get("roles") or run.traits.is_simulated:
         return f"SHA-256 {digest} of {name}"
     return f"not recorded (only the client file {name} was hashed: SHA-256 {digest})"
 

@@ -114,7 +114,7 @@ class RealSearch:
         checker = sign.partition(":")[0]
         self._sign = f"{checker}:" if failure.of_transactions else sign
         self._scratch, self._until = scratch, until
-        self._is_exact = spec.env == "vm"
+        self._is_exact = spec.traits.has_seeded_timing
         self._steps = [_step(spec, folder, [sign])]
         self._running: dict[Future[Any], _Attempt] = {}
         self._numbered = self.tried = 0

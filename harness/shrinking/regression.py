@@ -60,7 +60,7 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
     body = _BODY.format(sign=sign)
-    if spec.env == "vm":
+    if spec.traits.has_seeded_timing:
         seeds = [spec.options.get(GUEST_SEED.name, spec.seed), *range(1, repeats)]
         body = _OTHER_TIMINGS.format(seeds=seeds) + indent(body.replace("**RUN", "**RUN | timing"), "    ")
     elif repeats > 1:

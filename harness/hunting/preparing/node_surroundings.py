@@ -33,7 +33,7 @@ def is_visible(planned: Plan) -> bool:
     sut = planned.sut
     return (
         sut.is_probed
-        and planned.spec.env == "process"
+        and planned.spec.traits.has_native_processes
         and not (sut.embedded_file or sut.clients_start_servers)
     )
 

@@ -124,7 +124,7 @@ class RealScheduler(Scheduler):
     def start(self, directory: Path) -> None:
         if why := sweeps.obstacle(self.space):
             self.progress.note(f"no sweeps over crash points: {why}")
-        if self.space.base.env == "vm":
+        if self.space.base.traits.is_guest:
             self.progress.note("no runs under load in the guest; they need --env process")
         super().start(directory)
 
@@ -225,7 +225,7 @@ class RealScheduler(Scheduler):
         return replace(spec, time_limit=max(spec.time_limit, min(needed_s(spec, expiry), room_s)))
 
     def expected_s(self, spec: RunSpec) -> float:
-        if spec.env == "vm":
+        if spec.traits.is_guest:
             return self._guest.expected_s(guest_runs.paced(self.space, spec))
         guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
         return self._main_s(spec) + median(self._overheads_s or [guess_s])

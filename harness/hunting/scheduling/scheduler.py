@@ -32,6 +32,7 @@ from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.retries import GROUP, Retries, is_only_late
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
+from harness.planning.traits import traits_of
 from harness.running.verdict import unused_versions
 
 GRACE = 0.02
@@ -231,7 +232,9 @@ class Scheduler(WorkSource, ABC):
         tried.unconfirmed += [f"{run.why} (see {run.folder})" for run in runs if run.undecided == "starved"]
         # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
         tried.unconfirmed += [
-            f"{run.why} (see {run.folder})" for run in runs if (run.env, run.undecided) == ("vm", "run")
+            f"{run.why} (see {run.folder})"
+            for run in runs
+            if run.undecided == "run" and traits_of(run.env).is_guest
         ]
         if self._load is not None:
             tried.starvation = self._load.starvation([run.use for run in runs if run.use is not None])

@@ -48,7 +48,9 @@ HEAVY_READ_PERCENT = 2
 
 def is_possible(space: SearchSpace) -> bool:
     """Return whether the hunt chooses the load. Drivers keep their own pace, and a guest is too slow for it."""
-    return space.base.env != "vm" and "rate" not in space.stated and drivers.NAME not in space.workloads
+    return (
+        space.base.traits.can_bear_load and "rate" not in space.stated and drivers.NAME not in space.workloads
+    )
 
 
 def load_run(space: SearchSpace, seed: int, workload: str, seconds: float) -> RunSpec:

@@ -32,7 +32,7 @@ def check(subject: Subject) -> None:
     safety.check(adapter.project)
     if spec.upgrade_from is not None:
         upgrade_of(spec)
-    if spec.env != "docker":
+    if not spec.traits.has_containers:
         raise UsageError(f"env: a Compose file runs in `docker`, not in `{spec.env}`")
     if spec.options.get("image"):
         raise UsageError("options.image: the images of a Compose file are named in that file")

@@ -47,6 +47,6 @@ class GuestClock(FakeClock):
 
 def clock_for(spec: RunSpec, folder: Path, ask: Ask | None = None) -> FakeClock:
     """Return a node's clock, of the best kind that the run's environment has."""
-    if spec.env == "vm":
+    if spec.traits.is_guest:
         return GuestClock(folder, ask)
     return (ShimClock if clock_shim.compiled() else FakeClock)(folder, ask)

@@ -153,7 +153,7 @@ class Supervised:
 
     def update_logs(self) -> None:
         with suppress(OSError, UsageError):  # the cluster has ended, so its logs are complete
-            if self._spec().env == "docker":
+            if self._spec().traits.has_containers:
                 self.ask("logs")
 
     def request(self, node: str | None, body: dict[str, Any]) -> tuple[str, dict[str, Any]]:
@@ -192,7 +192,7 @@ class Supervised:
                 time.sleep(POLL_S)
         lazyfs.sweep()
         with suppress(OSError, UsageError, msgspec.MsgspecError):  # the next run in containers sweeps too
-            if self._spec().env == "docker":
+            if self._spec().traits.has_containers:
                 from harness.live.containers import engine  # noqa: PLC0415 (loads the engine's client)
 
                 with closing(engine.Engine()) as host, suppress(*engine.TROUBLE):

@@ -56,11 +56,11 @@ def _guess_s(spec: RunSpec) -> float:
 
 def paced(space: SearchSpace, spec: RunSpec) -> RunSpec:
     """Return a run with a rate that the guest can afford, if it runs there."""
-    return space.unless_stated(spec, rate=min(spec.rate, RATE_MAX)) if spec.env == "vm" else spec
+    return space.unless_stated(spec, rate=min(spec.rate, RATE_MAX)) if spec.traits.is_guest else spec
 
 
 def outages(space: SearchSpace) -> list[str]:
-    return list(filter(space.has, OUTAGES)) if space.base.env == "vm" and not space.nemesis else []
+    return list(filter(space.has, OUTAGES)) if space.base.traits.is_guest and not space.nemesis else []
 
 
 def long_outage_run(draft: Draft, draws: Stream) -> RunSpec | None:

@@ -105,7 +105,11 @@ def _sweep(draft: Draft, _: Stream) -> RunSpec:
 
 
 def _may_hold(draft: Draft) -> bool:
-    return _may_sweep(draft, sweeps.HOLDS) and not draft.hunt.is_saturated and draft.space.base.env != "vm"
+    return (
+        _may_sweep(draft, sweeps.HOLDS)
+        and not draft.hunt.is_saturated
+        and draft.space.base.traits.can_bear_load
+    )
 
 
 def _holds(draft: Draft, _: Stream) -> RunSpec:
