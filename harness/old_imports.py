@@ -22,6 +22,7 @@ MOVED = {
     "harness.campaigns.cluster_pool": "harness.campaigns.executing.cluster_pool",
     "harness.campaigns.conclusion": "harness.campaigns.criteria.conclusion",
     "harness.campaigns.conduct": "harness.campaigns.runner",
+    "harness.campaigns.dask.cluster:files_of_run": "harness.campaigns.dask.execution",
     "harness.campaigns.dask_cluster": "harness.campaigns.dask.cluster",
     "harness.campaigns.dask_copies": "harness.campaigns.dask.project_copies",
     "harness.campaigns.display": "harness.campaigns.output.display",

@@ -1,7 +1,7 @@
-"""Executes a campaign's runs on a Dask cluster.
+"""Connects to a Dask cluster, and executes a campaign's runs there.
 
-Each task executes one run in a scratch directory on the worker and returns its files, or one batch of a hunt's short
-runs. Dask reschedules the tasks of a dead worker.
+Each task is one run, or one batch of a hunt's short runs. It carries the user's files, so that any worker can execute
+it (``execution.py``), and Dask reschedules the tasks of a dead worker.
 To bound memory, only enough tasks to keep the workers busy are submitted at a time.
 """
 
@@ -11,7 +11,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
-from contextlib import chdir, contextmanager
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path, PurePath
 from tempfile import TemporaryDirectory
@@ -20,27 +20,20 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from harness.campaigns.dask import variables
+from harness import old_imports
+from harness.campaigns.dask.execution import Copy, Files, execute, inside, needs_of, obstacle_to, write_files
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.executing.jobs import Batch, DiedError, Job, make_with_steps, with_report
+from harness.campaigns.executing.jobs import Batch, DiedError, Job, with_report
 from harness.campaigns.executing.worker_pool import Processes, cleaning_up
-from harness.campaigns.failures.known_failures import families
 from harness.errors import UsageError, one_line
 from harness.live.leftovers import run_scratch
-from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.storage import node_data
 from harness.storage.provenance import made_by, own_files, program_files
-from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE
-from harness.storage.used_files import relocate
 
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""
 AHEAD = 4
 """One extra task is queued per this many worker threads, so that an idle thread need not wait for a submission."""
-
-Files = tuple[tuple[str, bytes], ...]
-"""files, each as a pair: its relative path and its content"""
 
 
 class RunRequest(msgspec.Struct, frozen=True):
@@ -88,12 +81,7 @@ async def obstacle(request: RunRequest) -> str:
 
 
 def _obstacle(request: RunRequest) -> str:
-    try:
-        with chdir(_user_folder(request.own).name):
-            make_plan(request.job.spec)
-    except UsageError as e:
-        return str(e)
-    return ""
+    return obstacle_to(_copy_for(request), request.job.spec)
 
 
 def _build(_: None) -> str:
@@ -101,28 +89,15 @@ def _build(_: None) -> str:
 
 
 def _made(request: RunRequest) -> RunResponse:
-    variables.remove()
-    with run_scratch() as scratch, chdir(_user_folder(request.own).name), cleaning_up(request.job):
-        folder, job = Path(scratch), request.job
-        if isinstance(job, Batch):
-            return RunResponse(job.work(), (), build())
-        outcome = make_with_steps(job, folder)
-        if request.own and (folder / RUN_FILE).is_file():
-            spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
-            spec["made_by"]["folder"] = request.folder
-            (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
-            relocate(folder, Moves({str(Path.cwd()): request.folder}).text)
-        return RunResponse(outcome, files_of_run(folder), build())
+    copy = _copy_for(request)
+    with inside(copy), cleaning_up(request.job):
+        outcome, files = execute(copy, request.job)
+    return RunResponse(outcome, files, build())
 
 
-def files_of_run(folder: Path) -> Files:
-    """Return the files of a run that are sent back."""
-    # A run without results was aborted. Its history and trace may be huge, so do not send them back.
-    judged = (folder / RESULTS_FILE).is_file()
-    left_out = () if judged else DROPPED
-    node_data.delete(folder)  # it may be far too large to send
-    paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
-    return tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
+def _copy_for(request: RunRequest) -> Copy:
+    directory = Path(_user_folder(request.own).name).resolve()
+    return Copy(Moves({request.folder: str(directory)}), directory)
 
 
 @cache
@@ -133,13 +108,6 @@ def _user_folder(own: Files) -> TemporaryDirectory[str]:
     for name, _ in own:
         Path(folder.name, name).chmod(0o755)  # it may be a node's program
     return folder
-
-
-def write_files(folder: Path, files: Files) -> None:
-    for name, content in files:
-        path = folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
 
 
 # --- on the submitting machine ------------------------------------------------------------------------------
@@ -265,7 +233,7 @@ class DaskCluster:
 
     def _abilities(self, spec: RunSpec) -> dict[str, bool]:
         """Return for each worker whether it has the programs and privileges for this run on a real cluster."""
-        needs = (spec.system, spec.bin, spec.env, *sorted(families(spec)))
+        needs = needs_of(spec)
         if needs not in self._able:
             try:
                 request = _request(Batch("", str, spec))
@@ -337,3 +305,6 @@ def _read(name: str) -> tuple[str, bytes]:
             "copied to the workers under that path"
         )
     return name, Path(name).read_bytes()
+
+
+__getattr__ = old_imports.attributes_of(__name__)

@@ -7,8 +7,6 @@ submitter sees only its own. A job that no worker can execute runs locally.
 from __future__ import annotations
 
 import asyncio
-import os
-import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
@@ -19,43 +17,35 @@ from typing import Any, NamedTuple, Self
 from urllib.parse import urlsplit
 from uuid import uuid4
 
-import msgspec
-
-from harness.campaigns.dask import remote_probes, variables
-from harness.campaigns.dask.cluster import DaskCluster, Files, build, files_of_run, write_files
+from harness.campaigns.dask import remote_probes
+from harness.campaigns.dask.cluster import DaskCluster, build
+from harness.campaigns.dask.execution import (
+    Copy,
+    Files,
+    Wrapper,
+    execute,
+    inside,
+    needs_of,
+    obstacle_to,
+    write_files,
+)
 from harness.campaigns.dask.moved_paths import Moves, packed
 from harness.campaigns.defining.campaign import CLUSTERS_MAX
-from harness.campaigns.executing.jobs import TRIES, Batch, DiedError, Job, make_with_steps, with_report
+from harness.campaigns.executing.jobs import TRIES, Batch, DiedError, Job, with_report
 from harness.campaigns.executing.worker_pool import LocalPool, warm_server
-from harness.campaigns.failures.known_failures import families
 from harness.errors import UsageError, one_line
-from harness.live.leftovers import run_scratch
-from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.storage.store import RUN_FILE
-from harness.storage.used_files import relocate
 
 NOTICE_S = 5.0
 """how often a waiting thread checks whether the workers of its runs have left"""
 _NO_CLUSTER = RunSpec()
 
 
-class Copy(NamedTuple):
-    """A worker's copy of the project."""
-
-    moves: Moves
-    """from the submitter's paths to the worker's"""
-    directory: Path
-    """where jobs start"""
-    imports: Sequence[str] = ()
-    """the directories from which Python imports first"""
-
-
 class Task(NamedTuple):
     """A job, and a function that is given its execution. Tasks of different ``lanes`` never share a process."""
 
     job: Job | Batch
-    around: Callable[[Callable[[], Any]], Any] | None = None
+    around: Wrapper | None = None
     lane: str = ""
 
 
@@ -100,11 +90,18 @@ async def _make_copy(name: str, wanted: str, make: Callable[[], Copy]) -> str:
     """Return why this worker has no copy, or "" once it has one. It must have the ``wanted`` build of Splitbrain."""
     if await asyncio.to_thread(_call, name, "", _NO_CLUSTER, build) != wanted:
         return "it has another build of Splitbrain"
-    made = await asyncio.to_thread(_call, name, "", _NO_CLUSTER, partial(_or_why, make))
+    made = await asyncio.to_thread(_call, name, "", _NO_CLUSTER, partial(_copy_or_why, make))
     if isinstance(made, str):
         return made
     _copies[name] = made
     return ""
+
+
+def _copy_or_why(make: Callable[[], Copy]) -> Copy | str:
+    try:
+        return make()
+    except (UsageError, OSError) as e:
+        return str(e)
 
 
 async def _lacks_copy(name: str) -> bool:
@@ -113,26 +110,10 @@ async def _lacks_copy(name: str) -> bool:
 
 async def _obstacle(name: str, spec: bytes) -> str:
     """Return why this worker cannot execute a run, or "" if it can."""
-    planning = partial(_or_why, partial(_plan, _copies[name], spec))
-    return await asyncio.to_thread(_call, name, "plans", _NO_CLUSTER, planning) or ""
-
-
-def _or_why(work: Callable[[], Any]) -> Any:
-    try:
-        return work()
-    except (UsageError, OSError) as e:
-        return str(e)
-
-
-def _enter(copy: Copy) -> None:
-    variables.remove()
-    os.chdir(copy.directory)
-    sys.path[:0] = [directory for directory in copy.imports if directory not in sys.path]
-
-
-def _plan(copy: Copy, spec: bytes) -> None:
-    _enter(copy)
-    make_plan(copy.moves.unpacked(spec))
+    copy = _copies[name]
+    planning = partial(obstacle_to, copy, copy.moves.unpacked(spec))
+    why: str = await asyncio.to_thread(_call, name, "plans", _NO_CLUSTER, planning)
+    return why
 
 
 def _run(request: _TaskRequest) -> list[tuple[Moves, bytes]]:
@@ -140,33 +121,22 @@ def _run(request: _TaskRequest) -> list[tuple[Moves, bytes]]:
     if (copy := _copies.get(request.copy)) is None:
         raise DiedError("the Dask worker executing this run was restarted")
 
-    def execute(task: tuple[str, RunSpec, bytes]) -> tuple[Moves, bytes]:
+    def in_subprocess(task: tuple[str, RunSpec, bytes]) -> tuple[Moves, bytes]:
         lane, spec, data = task
         return copy.moves.reversed(), _call(request.pool, lane, spec, partial(_made, copy, data))
 
     with ThreadPoolExecutor(request.at_once) as threads:
-        return list(threads.map(execute, request.tasks))
+        return list(threads.map(in_subprocess, request.tasks))
 
 
 def _made(copy: Copy, data: bytes) -> bytes:
     """Return the packed outcome of a task, its files, and what the probes have seen."""
-    _enter(copy)
-    (job, around, _), probes = copy.moves.unpacked(data)
-    if probes:
-        remote_probes.install(probes)
-    with run_scratch() as scratch:
-        folder = Path(scratch)
-        work = job.work if isinstance(job, Batch) else partial(make_with_steps, job, folder)
-        outcome = around(work) if around else work()
-        _move_records(folder, copy.moves.reversed())
-        return packed((outcome, files_of_run(folder), probes and remote_probes.seen()))
-
-
-def _move_records(folder: Path, back: Moves) -> None:
-    """Make a run's records name the submitter's files, so that it can be checked and replayed there."""
-    if (record := folder / RUN_FILE).is_file():
-        record.write_bytes(msgspec.yaml.encode(back.value(msgspec.yaml.decode(record.read_bytes()))))
-    relocate(folder, back.text)
+    with inside(copy):  # unpacking may import from the copy
+        task, probes = copy.moves.unpacked(data)
+        if probes:
+            remote_probes.install(probes)
+        outcome, files = execute(copy, task.job, task.around)
+        return packed((outcome, files, probes and remote_probes.seen()))
 
 
 # --- on the submitting machine ------------------------------------------------------------------------------
@@ -202,10 +172,9 @@ class Copies:
 
     def workers_for(self, spec: RunSpec) -> list[str]:
         """Return the workers that can execute a run. One that has joined gets none until it has made its copy."""
-        needs = (spec.system, spec.bin, spec.env, *(() if spec.simulated else sorted(families(spec))))
         with self._asking:
             workers = self.cluster.workers()
-            able = self._able.setdefault(needs, {})
+            able = self._able.setdefault(needs_of(spec), {})
             if any(worker in self._ready and worker not in able for worker in workers):
                 self.forget_restarted()
             if joined := [worker for worker in workers if worker not in self._invited]:

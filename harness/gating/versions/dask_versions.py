@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.campaigns.dask.cluster import DaskCluster
+from harness.campaigns.dask.execution import Copy
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.dask.project_copies import Copies, Copy
+from harness.campaigns.dask.project_copies import Copies
 from harness.gating.versions.builds import Build, Order, files_below, locked
 from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles

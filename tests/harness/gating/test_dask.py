@@ -14,8 +14,9 @@ from threading import Event
 import pytest
 
 from harness.campaigns.dask.cluster import DaskCluster
+from harness.campaigns.dask.execution import Copy
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.dask.project_copies import Copies, Copy, CopyPool, Task
+from harness.campaigns.dask.project_copies import Copies, CopyPool, Task
 from harness.campaigns.executing.jobs import Batch
 from harness.cli.init_templates import PROTOCOL
 from harness.planning.spec import RunSpec
