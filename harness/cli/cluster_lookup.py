@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from harness.errors import UsageError, nearest
+from harness.planning.traits import TRAITS, traits_of
 from harness.storage.store import slug
 
 if TYPE_CHECKING:
     from harness.live.containers.engine import Engine
     from harness.live.playground.legacy import LegacyContainers, LegacyProcesses
     from harness.live.playground.supervised import Supervised
-
-ENVS = ("docker", "process")
 
 NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
 EnvOption = Annotated[
@@ -29,8 +28,9 @@ EnvOption = Annotated[
 
 
 def check_env(env: str) -> None:
-    if env not in ENVS:
-        raise UsageError(f"cluster: --env: expected {' or '.join(ENVS)}, got {env!r}{nearest(env, ENVS)}")
+    if not traits_of(env).can_stay_up:
+        able = sorted(name for name, traits in TRAITS.items() if traits.can_stay_up)
+        raise UsageError(f"cluster: --env: expected {' or '.join(able)}, got {env!r}{nearest(env, able)}")
 
 
 def supervised(name: str, store: Path) -> Supervised:
@@ -46,7 +46,7 @@ def located(name: str, env: str, store: Path) -> Supervised:
 
     check_env(env)
     cluster = supervised(name, store)
-    if cluster.folder.exists() or env != "docker":
+    if cluster.folder.exists() or not traits_of(env).has_containers:
         return cluster
     with _engine() as host:
         return in_containers(host, slug(name)) or cluster
@@ -58,7 +58,7 @@ def legacy_cluster(name: str, env: str, store: Path) -> Iterator[LegacyProcesses
     from harness.live.playground import legacy  # noqa: PLC0415 (loads the engine's client)
 
     folder = store.absolute() / "clusters" / slug(name)
-    if env != "docker":
+    if not traits_of(env).has_containers:
         yield legacy.LegacyProcesses(folder)
         return
     with _engine() as host:

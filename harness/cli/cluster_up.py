@@ -22,6 +22,7 @@ from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.traits import traits_of
 from nodes.systems import SYSTEMS
 
 if TYPE_CHECKING:
@@ -140,7 +141,7 @@ def _protocol_fields(sut: SystemUnderTest, nodes: int, env: str) -> dict[str, An
         "seed": secrets.randbits(48),
     }  # the nodes' secret follows from it
     fields["env"] = env
-    if env == "process":
+    if traits_of(env).has_native_processes:
         fields["transport"] = "tcp"
     if sut.membership is not None:
         fields["spares"] = min(nodes, NODES_MAX - nodes)

@@ -154,7 +154,7 @@ def _check(
     has_versions = subject.base or subject.evidence  # a stack has no base if its images are the same
     separate = partial(versions.separate, subject, directory) if has_versions else None
     built = [Row("build", Status.OK, "both versions were built")] if build else []
-    has_builds = bool(build) or spec.env == "docker"
+    has_builds = bool(build) or spec.traits.has_containers
     _show(built)
     return [*built, *Checkup(subject, floor, directory, on_step, _show, separate, has_builds).run()]
 

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from harness.cli.init_templates import INSTALLED, publishing
 from harness.errors import UsageError
+from harness.planning.traits import traits_of
 
 FILE = ".github/workflows/splitbrain-gate.yaml"
 WORKFLOW = """\
@@ -128,7 +129,7 @@ def of_existing(
     elif system and under_test(RunSpec(system=system)).can_simulate:
         kind = PROTOCOL
     if env is not None:
-        if env != "vm" or kind is not PROCESSES:
+        if not traits_of(env).is_guest or kind is not PROCESSES:
             raise UsageError("init: --env: expected `vm`, with a client file or a --bin program")
         kind = GUEST
     return workflow(kind, system=system, bin=program, checks=checks, build=build, env=env)

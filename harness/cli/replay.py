@@ -32,6 +32,7 @@ from harness.diagnosis.findings import findings
 from harness.diagnosis.run_summary import main_reason
 from harness.errors import FAILED, VERDICT_CODES, UsageError
 from harness.planning.spec import SECOND, EnvName
+from harness.planning.traits import traits_of
 from harness.report import run_report
 from harness.running.replay import (
     Difference,
@@ -108,7 +109,7 @@ def replay(
     folder = run_folder(where.find(run), where).absolute()
     context.with_resource(with_gate_versions(folder, say if until is None else say_error))
     spec, made_by = load_spec(folder)
-    simulated = spec.simulated and place in (None, "sim")
+    simulated = spec.simulated and (place is None or traits_of(place).is_simulated)
     if until is not None or command is not None or branch:
         if (place, times, messages, stop_at) != (None, 1, False, None):
             raise UsageError("replay: --until and --branch cannot be combined with another way to replay")
@@ -176,9 +177,12 @@ def _say_real(result: Replayed) -> int:
             "one replay is not conclusive, because timing varies on a real cluster; use --times 10 to "
             "repeat it and count the verdicts"
         )
-    how = {"sim": "in simulation", "vm": "in the guest"}.get(
-        result.spec.env, f"in real time ({result.spec.env})"
-    )
+    if result.spec.simulated:
+        how = "in simulation"
+    elif result.spec.traits.is_guest:
+        how = "in the guest"
+    else:
+        how = f"in real time ({result.spec.env})"
     say(f"replayed the fault schedule {how}")
     _say_verdict(result)
     say_report(short_path(Path(result.folder, "report.html")))

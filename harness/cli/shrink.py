@@ -98,7 +98,7 @@ def shrink(
         return VERDICT_CODES["unknown"]
     smallest = folder / smallest.relative_to(absolute)
     spec, _ = load_spec(smallest)
-    if spec.env == "vm":
+    if spec.traits.is_guest:
         with in_original_directory(made_by):
             guest_replay.say_turning_point(absolute / smallest.relative_to(folder), until)
     run_report(folder)
@@ -139,7 +139,7 @@ def reruns(outcome: Shrunk, spec: RunSpec) -> str:
     """Say how often a failure recurs, as the end of a line; "" if its run repeats exactly."""
     if outcome.reruns:
         return f"; recurred in {outcome.recurred} of {count(outcome.reruns, 'rerun')}"
-    return "; no time for reruns" if outcome.repeats > 1 and spec.env != "vm" else ""
+    return "; no time for reruns" if outcome.repeats > 1 and not spec.traits.has_seeded_timing else ""
 
 
 def size(spec: RunSpec) -> str:

@@ -84,8 +84,8 @@ def one_run(
     fields |= parse_pairs(field or [], "test: --field")
     spec = resolve(fields, EXACT if exact else TEST, "test")
     for flag, is_idle, partner in (
-        ("--hosts", given["hosts"] is not None and spec.env != "ssh", "--env ssh"),
-        ("--image", image is not None and spec.env != "docker", "--env docker"),
+        ("--hosts", given["hosts"] is not None and not spec.traits.has_remote_hosts, "--env ssh"),
+        ("--image", image is not None and not spec.traits.has_containers, "--env docker"),
         ("--arg", bool(given["args"]) and not spec.bin, "--bin PATH"),
     ):
         if is_idle:

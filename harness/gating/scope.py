@@ -88,7 +88,7 @@ def _on_changed_runtime(protocols: Sequence[Affected]) -> RunSpec | None:
 
 def _ready(base: str, spec: RunSpec) -> str:
     """Return the directory or image that ``base`` names; empty if a directory is missing. Raises UsageError."""
-    if spec.env != "docker" or versions.is_stack(spec):
+    if not spec.traits.has_containers or versions.is_stack(spec):
         return str(Path(base).resolve()) if os.path.isdir(base) else ""  # noqa: PTH112 (never raises)
     if not id_of_image(base):
         raise UsageError(f"gate: --base: {base} is neither a commit nor a local image; fetch or pull it")

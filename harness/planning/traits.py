@@ -21,7 +21,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
     is_simulated: bool
     """The nodes are objects in the simulator, and no real cluster is started."""
     is_guest: bool
-    """The whole run happens under Splitbrain's own kernel, which takes one CPU, sets the clocks and skips idle time."""
+    """The run happens under Splitbrain's own kernel, which takes one CPU, sets the clocks and skips idle time."""
     has_local_processes: bool
     """The nodes are processes beside the harness, on this machine or in a guest."""
     has_native_processes: bool

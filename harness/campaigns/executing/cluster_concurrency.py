@@ -58,9 +58,11 @@ def most_clusters(spec: RunSpec, sut: SystemUnderTest | None = None) -> int:
 
     A guest takes a whole CPU, and has its own ports and files.
     """
-    if spec.env == "vm":
+    if spec.traits.is_guest:
         return math.ceil(cores())
-    return 1 if spec.env == "ssh" else (sut or under_test(spec)).max_clusters or CLUSTERS_MAX
+    if spec.traits.has_remote_hosts:
+        return 1
+    return (sut or under_test(spec)).max_clusters or CLUSTERS_MAX
 
 
 def saturates(spec: RunSpec) -> bool:

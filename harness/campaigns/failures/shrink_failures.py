@@ -13,6 +13,7 @@ from harness.campaigns.executing.cluster_pool import clusters_for
 from harness.campaigns.results.journal_entry import Entry
 from harness.errors import HarnessError, UsageError
 from harness.planning.spec import RunSpec
+from harness.planning.traits import traits_of
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
 from harness.storage.shrunk import Shrunk
@@ -59,7 +60,7 @@ def minimized(
     until = time.monotonic() + time_s
     for number, run in enumerate(failures):
         now = time.monotonic()
-        one_run_s = 0.0 if run.env == "sim" else run.elapsed_s
+        one_run_s = 0.0 if traits_of(run.env).is_simulated else run.elapsed_s
         share_s = max((until - now) / (len(failures) - number), 2 * one_run_s)
         directory = campaign / run.folder
         result = Minimized(run, directory)

@@ -70,7 +70,7 @@ class LineBreakpoints:
         """Write the breakpoints for runs like ``spec`` into ``directory``. Nodes have ``used`` some files."""
         if not (self.lines and self._build):
             return
-        if spec.env != "process" or platform.machine() != "x86_64":
+        if not spec.traits.has_native_processes or platform.machine() != "x86_64":
             self.give_up("compiled code is observed only in local processes on x86-64")
             return
         if spec.version:  # the observed runs may have another copy of it, with marks in its Python files

@@ -62,7 +62,7 @@ class TwoVersions:
             return self._stack(spec, command, choices)
         if command is None:
             self._check_that_no_build_is_needed(spec)
-        of_base, builder = self._builders(command, makes_image=spec.env == "docker")
+        of_base, builder = self._builders(command, makes_image=spec.traits.has_containers)
         lent = self._lent(spec)
         self._builds = []
         old = self._build(of_base, "the base", self._old | lent)
@@ -163,7 +163,7 @@ class TwoVersions:
         return subject
 
     def _check_that_no_build_is_needed(self, spec: RunSpec) -> None:
-        if spec.env == "docker":
+        if spec.traits.has_containers:
             raise UsageError(
                 f"gate: --build: expected a command such as 'docker build -t ${IMAGE_VARIABLE} .'"
             )
@@ -220,7 +220,7 @@ def with_ready_base(spec: RunSpec, base: str, choices: Choices) -> Subject:
     if project is not None:
         upgrade = compose_upgrades.differences(project, base)
         return Subject(spec, base if upgrade.changes else None, choices, shared=upgrade.shared)
-    if spec.env != "docker":
+    if not spec.traits.has_containers:
         _check_that_it_is_another(Path(base), node_programs(spec))
         return Subject(spec, base, choices)
     image = IMAGE.of(spec) or declared_image(spec)
