@@ -33,6 +33,7 @@ from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
+from harness.planning.traits import traits_of
 from harness.storage.gate_origin import GATES, record_change
 from harness.storage.store import CAMPAIGN_FILE, Store, create_root, short_path, slug, write_atomic
 from splitbrain_io.console import detail, is_verbose
@@ -332,7 +333,8 @@ def _systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
         raise UsageError("gate: --bin and --system are mutually exclusive")
     if "args" in fields and "bin" not in fields:
         raise UsageError("gate: --arg requires --bin PATH")
-    if fields.get("env") in ("sim", "ssh"):
+    traits = traits_of(fields.get("env", ""))
+    if traits.is_simulated or traits.has_remote_hosts:
         raise UsageError(f"gate: --env: expected `process`, `docker` or `vm`, got {fields['env']!r}")
     if not Path.cwd().is_relative_to(
         ROOT

@@ -133,7 +133,7 @@ def run(
     size = _size(len(planned), len(runner.baseline_runs), len(tries(known)))
     command = rerun_command(campaign, overrides, store)
     say(f"{content.name}: {_seeds(planned)}, {size}; again: {command}")
-    if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
+    if any(run.spec.simulated for run in planned) and (slow := slow_python()):
         detail(slow)
     if resumed:
         say(f"resuming {runner.folder}: {count(len(runner.entries), 'run is', 'runs are')} done")
@@ -268,7 +268,7 @@ def check_plan(planned: list[Planned], source: str) -> None:
         try:
             done[key] = checked(run.spec)
         except UsageError as e:
-            hint = _without_docker(planned) if run.spec.env == "docker" else ""
+            hint = _without_docker(planned) if run.spec.traits.has_containers else ""
             raise UsageError(f"{source}: {run.group + ': ' if run.group else ''}{e}{hint}") from e
     with as_usage_error(UsageError, f"{source}: "):
         check_read(done.values(), besides=LIMITS)

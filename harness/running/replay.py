@@ -21,6 +21,7 @@ from harness.diagnosis.run_summary import why
 from harness.errors import UsageError, one_line
 from harness.planning.guest import attempt
 from harness.planning.spec import EnvName, RunSpec, known
+from harness.planning.traits import traits_of
 from harness.storage import guest_file, node_data, provenance
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.user_input import decode, load_yaml
@@ -153,7 +154,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
     spec, made_by = load_spec(folder)
     recorded_in = spec.env
     spec = msgspec.structs.replace(spec, env=env or recorded_in)
-    real = not spec.simulated or recorded_in != "sim"
+    real = not spec.simulated or not traits_of(recorded_in).is_simulated
     other_build = _is_other_build(made_by)
     planned = recorded_plan(folder, spec.env)
     planned.spec = attempt(planned.spec, timing)
@@ -209,7 +210,7 @@ def recorded_plan(folder: Path, env: EnvName | None = None) -> Plan:
 
     spec, made_by = load_spec(folder)
     again = msgspec.structs.replace(spec, env=env or spec.env)
-    if again.env == "vm" and (record := guest_file.read(folder)) is not None:
+    if again.traits.is_guest and (record := guest_file.read(folder)) is not None:
         return make_plan(again, record.schedule)
     # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
     # schedule.

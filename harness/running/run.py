@@ -192,8 +192,10 @@ class Recording:
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
         self._meter: ResourceMeter | None = None
-        if folder is not None and spec.env not in ("sim", "vm"):  # neither can lack CPU time
-            self._meter = ResourceMeter(mark_of(folder), has_containers=spec.env != "process")
+        if folder is not None and spec.traits.can_starve:
+            # The hosts of a hosts file may be containers on this machine.
+            has_containers = spec.traits.has_containers or spec.traits.has_remote_hosts
+            self._meter = ResourceMeter(mark_of(folder), has_containers=has_containers)
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
 
