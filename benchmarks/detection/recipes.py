@@ -25,7 +25,7 @@ from benchmarks.earlier import ROOT
 from harness.campaigns.defining.run_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.hunting.preparing.preparation import prepare
-from harness.hunting.recipes import long_runs as generate_long_run
+from harness.hunting.recipes import long_runs
 from harness.hunting.recipes.corpus import Corpus
 from harness.hunting.recipes.simulated import table
 from harness.hunting.scheduling.simulated_scheduler import LONG_SHARE
@@ -55,11 +55,11 @@ def short_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, floa
         yield recipe, made.totals.invalid > 0, made.totals.cpu_s
 
 
-def long_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, float]]:
+def execute_long_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, float]]:
     """The same for long runs."""
     for seed in count(first):
         began = time.process_time()
-        run = generate_long_run.long_run(space, seed)
+        run = long_runs.long_run(space, seed)
         failed = False
         with suppress(SpentError), within(LIMITS):
             recording = Recording(make_plan(run.spec), None)
@@ -70,7 +70,7 @@ def long_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, float
 
 def hunt(system: str, bug: str, seconds: float, seed: int) -> Totals:
     space = prepare(RunSpec(system=system, bug=bug)).space
-    short, long = short_runs(space, seed), long_runs(space, seed)
+    short, long = short_runs(space, seed), execute_long_runs(space, seed)
     spent_s = {short: 0.0, long: 0.0}
     totals: Totals = defaultdict(Counter)
     finders: list[str] = []
@@ -102,7 +102,7 @@ def main() -> None:
         *SYSTEMS,
         *(str(file) for file in files if "regressions(" in file.read_text()),
     ]
-    totals: Totals = {recipe.name: Counter() for recipe in (*generate_long_run.RECIPES, *table.RECIPES)}
+    totals: Totals = {recipe.name: Counter() for recipe in (*long_runs.RECIPES, *table.RECIPES)}
     with ProcessPoolExecutor(given.jobs) as pool:
         hunts = [
             pool.submit(hunt, system, bug, given.seconds, given.seed)

@@ -34,7 +34,7 @@ UNLIMITED_S = 3_600
 
 
 class TimedWorker(nullcontext):
-    """A ``Place`` that works in this process, and ends it at the first failure or after ``limit_s`` of CPU time."""
+    """A ``WorkerPool`` in this process, which it ends at the first failure or after ``limit_s`` of CPU time."""
 
     def __init__(self, limit_s: float, imports_s: float) -> None:
         super().__init__(self)

@@ -197,7 +197,11 @@ class Checkup:
     def _try_workloads(self, prepared: Prepared) -> None:
         """Add what the trials have shown, and run the workloads that had none, or a doubtful one."""
         space, trials = prepared.space, prepared.trials
-        failed = {lead.spec.workload: lead.spec for lead in space.leads if not lead.spec.faults}
+        failed = {
+            failure.spec.workload: failure.spec
+            for failure in space.observed_failures
+            if not failure.spec.faults
+        }
         specs = {
             name: failed.get(name) or self._trial(space, name)
             for name in space.workloads
@@ -210,9 +214,11 @@ class Checkup:
             self.rows.append(Row("workloads", Status.OK, ", ".join(working)))
         if untried:
             self.rows.append(Row("workloads", Status.NOTE, f"no time was left for {', '.join(untried)}"))
-        for lead in space.leads:
-            if lead.is_proof and lead.spec.workload in working:
-                self.rows.append(Row(lead.spec.workload, Status.WARNING, f"{lead.why}; a second run passed"))
+        for failure in space.observed_failures:
+            if failure.is_proof and failure.spec.workload in working:
+                self.rows.append(
+                    Row(failure.spec.workload, Status.WARNING, f"{failure.why}; a second run passed")
+                )
         is_named = bool(space.system.workloads or self.subject.choices.workloads)
         has_others = bool(working) and not (is_named or space.base.simulated)
         declaration = f"declare __splitbrain__ = {{'workloads': {working}}}"

@@ -1,4 +1,4 @@
-"""A *lead* is a failure that a trial or a calibration saw. A hunt stores it, and tries it again before other runs.
+"""An *observed failure* is one that a trial or a calibration saw. A hunt stores it, and retries it before other runs.
 
 It is no verdict yet: trials share a cluster and have short deadlines, and a calibration does not wait for long.
 """

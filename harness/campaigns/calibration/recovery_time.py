@@ -175,8 +175,8 @@ def in_words(found: Recovery) -> list[str]:
     return lines
 
 
-def outage_lead(spec: RunSpec, found: Recovery) -> ObservedFailure:
-    """Return the lead for a calibration of ``spec`` that has failed. Its run repeats the calibration's faults."""
+def observed_outage(spec: RunSpec, found: Recovery) -> ObservedFailure:
+    """Return the failure of a calibration of ``spec``. Its run repeats the calibration's faults."""
     last = found.faults[-1]
     name = f"{last.family}:{last.shape if isinstance(last.target, str) else last.target[0]}"
     seen = found.error or f"the cluster acknowledged no write in {found.stalled_s:.0f} s"
@@ -200,7 +200,7 @@ def outage_lead(spec: RunSpec, found: Recovery) -> ObservedFailure:
 
 
 def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
-    """Return the longest outage in a simulated run, in seconds, or None; and a lead if the run was invalid.
+    """Return the longest outage in a simulated run, in seconds, or None; and the failure if the run was invalid.
 
     The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
     """
@@ -231,10 +231,10 @@ def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
     if merge(results) != "invalid":
         return _longest_gap_s(results), None
     retry = msgspec.structs.replace(spec, quiet=subject.spec.quiet)
-    lead = ObservedFailure(
+    failure = ObservedFailure(
         why=one_line(f"during calibration, {why(results, 'invalid')}"), spec=retry, results=results
     )
-    return _longest_gap_s(results), lead
+    return _longest_gap_s(results), failure
 
 
 def _longest_gap_s(results: list[Result]) -> float | None:

@@ -255,9 +255,12 @@ class RealQuestions:
             prepared = self._find_workloads()
         space = prepared.space
         stated = choices.stated | ({"nodes"} & space.system.run_defaults.keys())
-        leads = space.leads if is_stack(subject.spec) else []
+        observed = space.observed_failures if is_stack(subject.spec) else []
         return replace(
-            prepared, space=replace(space, base=subject.unmarked(space.base), stated=stated, leads=leads)
+            prepared,
+            space=replace(
+                space, base=subject.unmarked(space.base), stated=stated, observed_failures=observed
+            ),
         )
 
     @contextmanager

@@ -29,7 +29,7 @@ from harness.hunting.search_space.space import (
     calibrated,
     measured,
     search_space,
-    with_lead,
+    with_failure,
     with_writers,
     without_power_losses,
 )
@@ -118,13 +118,13 @@ def prepare(
     must_try = "requests" not in space.system.stated
     if base.simulated:
         is_open = base.system not in SYSTEMS and not workload
-        leads: dict[str, ObservedFailure] = {}
-        skipped = _rejected(space, leads) if is_open else {}
+        failures: dict[str, ObservedFailure] = {}
+        skipped = _rejected(space, failures) if is_open else {}
         space = _without(space, skipped)
         space = measured(space) if space.system.recovery_s is None else space
-        skipped |= _inconclusive(space, leads) if is_open else {}
+        skipped |= _inconclusive(space, failures) if is_open else {}
         space = _with_fresh_reads(_without(space, skipped))
-        return Prepared(_with_leads(space, leads.values()), skipped=skipped)
+        return Prepared(_with_failures(space, failures.values()), skipped=skipped)
     trials = Trials(pending=[])
     time_s = until - time.monotonic()
     budget = _Budget(CALIBRATION_SHARE * time_s)
@@ -155,9 +155,9 @@ def prepare(
         space = large_value_trial.with_outcome(space, why, say)
         large_values_s = 0.0
     has_run = must_try or base.recovery_s is None
-    space = _with_leads(_with_fresh_reads(space, trials.pending), trials.leads)
+    space = _with_failures(_with_fresh_reads(space, trials.pending), trials.observed_failures)
     use = meter.use if has_run else None
-    return Prepared(space, replace(trials, leads=[], logs={}), use, large_values_s=large_values_s)
+    return Prepared(space, replace(trials, observed_failures=[], logs={}), use, large_values_s=large_values_s)
 
 
 def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:
@@ -167,26 +167,28 @@ def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> Search
     return replace(space, base=base)
 
 
-def _with_leads(space: SearchSpace, of_trials: Iterable[ObservedFailure]) -> SearchSpace:
+def _with_failures(space: SearchSpace, of_trials: Iterable[ObservedFailure]) -> SearchSpace:
     """Add the failures of the trials of the hunt's workloads, and give all runs the recovery time that is known.
 
     An outage has its own, and comes first because it may correct that of the hunt.
     """
-    for lead in of_trials:
-        if lead.spec.workload in space.workloads:
-            space = with_lead(space, lead)
+    for failure in of_trials:
+        if failure.spec.workload in space.workloads:
+            space = with_failure(space, failure)
     timed = [
-        replace(lead, spec=replace(lead.spec, recovery_s=lead.spec.recovery_s or space.base.recovery_s))
-        for lead in space.leads
+        replace(
+            failure, spec=replace(failure.spec, recovery_s=failure.spec.recovery_s or space.base.recovery_s)
+        )
+        for failure in space.observed_failures
     ]
-    return replace(space, leads=timed)
+    return replace(space, observed_failures=timed)
 
 
 def _without(space: SearchSpace, skipped: dict[str, str]) -> SearchSpace:
     return replace(space, workloads=[name for name in space.workloads if name not in skipped])
 
 
-def _rejected(space: SearchSpace, leads: dict[str, ObservedFailure]) -> dict[str, str]:
+def _rejected(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
     """Return the workloads whose requests the protocol rejects even without faults, each with the reason.
 
     The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
@@ -194,15 +196,15 @@ def _rejected(space: SearchSpace, leads: dict[str, ObservedFailure]) -> dict[str
     usual = space.system.defaults.get("workload")
     sound = replace(space, base=replace(space.base, bug=None))
     rejected = {
-        name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, leads))
+        name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, failures))
     }
     return rejected if len(rejected) < len(space.workloads) else {}
 
 
-def _rejection(space: SearchSpace, workload: str, leads: dict[str, ObservedFailure]) -> str:
+def _rejection(space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]) -> str:
     """Return how the protocol rejects the workload in a trial; "" if it does not, or if a node crashes."""
     try:
-        history, results = _trial(space, workload, leads)
+        history, results = _trial(space, workload, failures)
     except UsageError as e:
         return one_line(str(e))
     refused = [op for op in history if error_code(op.error) in BAD_REQUESTS]
@@ -216,7 +218,7 @@ def _rejection(space: SearchSpace, workload: str, leads: dict[str, ObservedFailu
     )
 
 
-def _inconclusive(space: SearchSpace, leads: dict[str, ObservedFailure]) -> dict[str, str]:
+def _inconclusive(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
     """Return the workloads that compare the nodes' reads although only one node serves reads, each with the reason.
 
     A workload is kept if it sends a request that no other does, as its other checkers may still find a failure.
@@ -226,25 +228,25 @@ def _inconclusive(space: SearchSpace, leads: dict[str, ObservedFailure]) -> dict
     return {
         name: f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
         for name in comparing
-        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space, name, leads)
+        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space, name, failures)
     }
 
 
-def _one_node_serves(space: SearchSpace, workload: str, leads: dict[str, ObservedFailure]) -> bool:
+def _one_node_serves(space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]) -> bool:
     """Return whether just one of several nodes serves the final reads of a brief, fault-free run."""
     with suppress(UsageError):
-        _, results = _trial(space, workload, leads)
+        _, results = _trial(space, workload, failures)
         alone = any(r.checker == COMPARISON and r.coverage.get("nodes") == 1 for r in results)
         return alone and space.base.nodes > 1 and merge(results) != "invalid"
     return False
 
 
 def _trial(
-    space: SearchSpace, workload: str, leads: dict[str, ObservedFailure]
+    space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]
 ) -> tuple[Sequence[Op], list[Result]]:
     """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected.
 
-    If the run is invalid, it is noted in ``leads`` under its workload.
+    If the run is invalid, it is noted in ``failures`` under its workload.
     """
     base = space.base
     spec = replace(
@@ -267,7 +269,7 @@ def _trial(
         return [], []
     if merge(results) == "invalid":
         text = one_line(f"in the trial of {workload} without faults, {failure_in_words(results, 'invalid')}")
-        leads[workload] = ObservedFailure(why=text, spec=spec, history=recording.history, results=results)
+        failures[workload] = ObservedFailure(why=text, spec=spec, history=recording.history, results=results)
     return recording.history, results
 
 

@@ -84,7 +84,7 @@ class Trials(msgspec.Struct, kw_only=True):
     """for each workload, what its trial showed of locks and leases"""
     latency_s: float = 0.0
     """the median latency of the slowest kind of operation"""
-    leads: list[ObservedFailure] = []
+    observed_failures: list[ObservedFailure] = []
     """the failures of workloads that the system serves"""
     wrote_files: bool = False
     """whether a ``--bin`` node changed its data directory while it served"""
@@ -115,7 +115,7 @@ def try_on_one_cluster(
     """
     plans = [make_plan(natively(trial_of(base, workload))) for workload in trials.pending]
     elections, began = Elections(plans[0].roles), time.monotonic()
-    leads: list[ObservedFailure] = []
+    failures: list[ObservedFailure] = []
 
     async def main(opened: Cluster) -> None:
         cluster = cast("LiveCluster", opened)
@@ -130,8 +130,10 @@ def try_on_one_cluster(
             if not reason:
                 trials.wrote_files |= _data_files(base, Path(folder)) != files
                 if merge(results) == "invalid":
-                    leads.append(_lead(base, workload, recorder.ops, results, is_first=planned is plans[0]))
-                    trials.leads.append(leads[-1])
+                    failures.append(
+                        _observed_failure(base, workload, recorder.ops, results, is_first=planned is plans[0])
+                    )
+                    trials.observed_failures.append(failures[-1])
                 if never_served(recorder.ops):
                     trials.unserved.append(workload)
                 if merge(results) == "unknown":
@@ -159,8 +161,8 @@ def try_on_one_cluster(
                 )
             finally:
                 trials.logs = last_logs(Path(folder))
-                for lead in leads:
-                    lead.logs = trials.logs
+                for failure in failures:
+                    failure.logs = trials.logs
         trials.connections = figures.get("connections", [])
         trials.one_shot = figures.get("one_shot", [])
     except UsageError as e:
@@ -222,10 +224,10 @@ def trial_of(base: RunSpec, workload: str) -> RunSpec:
     )
 
 
-def _lead(
+def _observed_failure(
     base: RunSpec, workload: str, history: list[Op], results: list[Result], *, is_first: bool
 ) -> ObservedFailure:
-    """Return the lead for an invalid trial. Its run is the same, but has a new cluster and the usual deadlines."""
+    """Return the failure for an invalid trial. Its run is the same, but has a new cluster and the usual deadlines."""
     retry = replace(
         trial_of(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
     )

@@ -1,4 +1,4 @@
-"""Keeps the runs that came near a change, by their *features*, and chooses the one to go on from (focus.py).
+"""Keeps the runs that came near a change, by their *features*, and chooses one to go on from (directed_runs.py).
 
 The rarest features get the most runs. These count too, so the choice soon moves on, often to a feature that one of
 them was the first to have. A long chain of coincidences is thus found link by link, as in greybox fuzzing.
@@ -17,7 +17,7 @@ from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from nemeses.draws import weighted
 
-LEADS_MAX = 4
+ENTRIES_MAX = 4
 """how many runs are kept for a feature"""
 FEATURES_MAX = 2_000
 """how many features of each kind are kept"""
@@ -63,7 +63,7 @@ class CorpusEntry(msgspec.Struct, array_like=True, gc=False):
 
 
 class Feature(msgspec.Struct, array_like=True):
-    leads: list[CorpusEntry] = []
+    entries: list[CorpusEntry] = []
     """of different origins, so that the hunt does not consist of the descendants of one run"""
     runs: int = 0
     """how many runs have had it"""
@@ -95,19 +95,19 @@ class Corpus:
     def seldom_differs(self) -> bool:
         return 2 * self.differing <= self.compared
 
-    def add(self, kind: Kind, key: Hashable, lead: CorpusEntry, draws: Stream) -> None:
+    def add(self, kind: Kind, key: Hashable, entry: CorpusEntry, draws: Stream) -> None:
         """Count a feature of a run."""
         features = self.features[kind]
         if key not in features and len(features) >= FEATURES_MAX:
             return
         feature = features.setdefault(key, Feature())
         feature.runs += 1
-        for position, known in enumerate(feature.leads):
-            if known.origin == lead.origin:
-                if lead.us != known.us and lead.steps < 2 * known.steps and draws.below(2):
-                    feature.leads[position] = lead
+        for position, known in enumerate(feature.entries):
+            if known.origin == entry.origin:
+                if entry.us != known.us and entry.steps < 2 * known.steps and draws.below(2):
+                    feature.entries[position] = entry
                 return
-        feature.leads = [lead, *feature.leads][:LEADS_MAX]
+        feature.entries = [entry, *feature.entries][:ENTRIES_MAX]
 
     def rare(self, kind: Kind) -> list[Feature]:
         runs = self.compared if kind in (Kind.DIFFERENCE, Kind.STATE) else self.runs
@@ -121,5 +121,5 @@ class Corpus:
             groups.append((differences, Kind.VALUE.weight))
         features = weighted(draws, groups)
         feature = weighted(draws, [(one, 1 + (1 << 30) // (one.runs + one.effort) ** 2) for one in features])
-        feature.effort += max(1, feature.leads[0].steps * self.runs // max(1, self.steps))
+        feature.effort += max(1, feature.entries[0].steps * self.runs // max(1, self.steps))
         return feature

@@ -290,7 +290,7 @@ class RealScheduler(Scheduler):
         self._state.expiries = result.expiries | self._state.expiries
         for line in trial_lines(replace(result, pending=[])):
             self.progress.note(line)
-        self._follow(result.leads)
+        self._follow(result.observed_failures)
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried])

@@ -26,49 +26,49 @@ NOT_TRIED = "the hunt ended before a run could check it"
 
 
 class _Kind(NamedTuple):
-    """What the anomalies of two leads share if they are the same failure."""
+    """What the anomalies of two observed failures share if they are the same failure."""
 
     signature: str
     invariant: str | None
 
 
 class Retries:
-    """The leads of a hunt. Each is known by the directory of its evidence, relative to the hunt's."""
+    """A hunt's observed failures. Each is known by the directory of its evidence, relative to the hunt's."""
 
     def __init__(self) -> None:
-        self._leads: dict[str, ObservedFailure] = {}
+        self._failures: dict[str, ObservedFailure] = {}
         self._waiting: deque[str] = deque()
         self._running: dict[int, str] = {}
         self._abandoned: set[int] = set()
         self._open: dict[str, str] = {}
-        """the leads that no run has confirmed or cleared, each with the reason"""
+        """the failures that no run has confirmed or cleared, each with the reason"""
         self._confirmed: set[_Kind] = set()
 
-    def add(self, leads: Iterable[ObservedFailure], folder: Path) -> list[str]:
-        """Store leads in the hunt's ``folder`` and queue them. Describe those that old data cannot explain."""
+    def add(self, failures: Iterable[ObservedFailure], folder: Path) -> list[str]:
+        """Store ``failures`` in the hunt's ``folder`` and queue them. Describe those that old data cannot explain."""
         lines = []
-        for lead in leads:
-            place = f"{GROUP}/{len(self._leads) + 1:02d}-{slug(lead.spec.workload)}"
-            lead.store(folder / place)
-            self._leads[place] = lead
+        for failure in failures:
+            place = f"{GROUP}/{len(self._failures) + 1:02d}-{slug(failure.spec.workload)}"
+            failure.store(folder / place)
+            self._failures[place] = failure
             self._waiting.append(place)
             self._open[place] = NOT_TRIED
-            if not lead.had_old_data:
-                lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
+            if not failure.had_old_data:
+                lines.append(f"{failure.why}; stored in {folder / place}, and tried again first")
         return lines
 
     def take(self, number: int) -> RunSpec | None:
-        """Return the next run, which gets this number; None if no lead is waiting."""
+        """Return the next run, which gets this number; None if no failure is waiting."""
         if not self._waiting:
             return None
         self._running[number] = self._waiting.popleft()
-        return self._leads[self._running[number]].spec
+        return self._failures[self._running[number]].spec
 
     @property
     def is_measuring(self) -> bool:
         """Whether other runs must wait, because a run in progress may yet show a longer recovery time."""
         return any(
-            self._leads[place].is_outage
+            self._failures[place].is_outage
             for number, place in self._running.items()
             if number not in self._abandoned
         )
@@ -76,10 +76,10 @@ class Retries:
     def late_recovery_s(self, entry: Entry, folder: Path) -> float | None:
         """Return the recovery time, if the run in ``folder`` repeated an outage and the cluster was only slow."""
         place = self._running.get(entry.number)
-        if place is None or not self._leads[place].is_outage:
+        if place is None or not self._failures[place].is_outage:
             return None
         with suppress(OSError, ValueError):  # a run that ended with an error may have no history
-            return _recovery_s(self._leads[place].spec, folder)
+            return _recovery_s(self._failures[place].spec, folder)
         return None
 
     def abandon(self, number: int) -> None:
@@ -92,12 +92,12 @@ class Retries:
             return
         if entry.verdict == "invalid":
             self._confirmed |= {
-                kind for kind in _kinds(self._leads[place]) if kind.signature in entry.anomalies
+                kind for kind in _kinds(self._failures[place]) if kind.signature in entry.anomalies
             }
         if (
             entry.verdict == "invalid"
             or recovered
-            or (entry.verdict == "valid" and not self._leads[place].is_proof)
+            or (entry.verdict == "valid" and not self._failures[place].is_proof)
         ):
             del self._open[place]
         elif entry.verdict == "valid":
@@ -108,12 +108,12 @@ class Retries:
     def unconfirmed(self, remedy: str) -> list[str]:
         """Describe the failures that the hunt saw, but could neither confirm nor clear.
 
-        A lead that was not tried is left out if the retries of others confirmed all its anomalies.
+        A failure that was not tried is left out if the retries of others confirmed all its anomalies.
         """
         lines = []
         for place, reason in self._open.items():
-            line = f"{self._leads[place].why} (see {place}); {reason}"
-            kinds = _kinds(self._leads[place])
+            line = f"{self._failures[place].why} (see {place}); {reason}"
+            kinds = _kinds(self._failures[place])
             if reason != NOT_TRIED:
                 lines.append(line)
             elif not kinds or kinds - self._confirmed:
@@ -121,8 +121,8 @@ class Retries:
         return lines
 
 
-def _kinds(lead: ObservedFailure) -> set[_Kind]:
-    found = worst_first(lead.results)
+def _kinds(failure: ObservedFailure) -> set[_Kind]:
+    found = worst_first(failure.results)
     return {_Kind(f"{result.checker}:{anomaly.type}", anomaly.facts.invariant) for result, anomaly in found}
 
 

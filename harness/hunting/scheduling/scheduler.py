@@ -74,7 +74,7 @@ class Scheduler(WorkSource, ABC):
     """Chooses the runs of a hunt, learns from their results, and keeps the time.
 
     Long runs have consecutive seeds, starting at ``seed``. Before them, the failures that the preparation saw
-    (``space.leads``) are repeated.
+    (``space.observed_failures``) are repeated.
     """
 
     first: Planned
@@ -86,7 +86,7 @@ class Scheduler(WorkSource, ABC):
         self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
     ) -> None:
         self._prepared = prepared
-        self.space = replace(prepared.space, leads=[])  # workers need none of their evidence
+        self.space = replace(prepared.space, observed_failures=[])  # workers need none of their evidence
         self.real_base = None if self.space.base.simulated else self.space.base
         self.seeds = (seed,)
         self.retries = Retries()
@@ -148,10 +148,10 @@ class Scheduler(WorkSource, ABC):
 
     def start(self, directory: Path) -> None:
         self.directory = directory
-        self._follow(self._prepared.space.leads)
+        self._follow(self._prepared.space.observed_failures)
 
-    def _follow(self, leads: Iterable[ObservedFailure]) -> None:
-        for line in self.retries.add(leads, self.directory):
+    def _follow(self, failures: Iterable[ObservedFailure]) -> None:
+        for line in self.retries.add(failures, self.directory):
             self.progress.note(line)
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
@@ -165,7 +165,7 @@ class Scheduler(WorkSource, ABC):
         return True
 
     def _counts(self, job: Job, entry: Entry) -> bool:
-        """Settle the lead that a run has retried, if any, and return whether the run counts.
+        """Settle the observed failure that a run has retried, if any, and return whether the run counts.
 
         A run that repeats a failure of the preparation does not count if the cluster was only slower than the run
         assumed. Later runs get the time that it needed.
@@ -263,7 +263,7 @@ class Scheduler(WorkSource, ABC):
         most = most_clusters(self.real_base, self.space.system) if self.real_base else 1
         use, start_s = self._prepared.use, self._prepared.trials.start_s
         self.clusters = SideBySide(self._bounds.clusters, use, most, start_s, run.spec.nodes)
-        if self._bounds.runs == 0 or self._prepared.space.leads:
+        if self._bounds.runs == 0 or self._prepared.space.observed_failures:
             return Planned(0, 1, "", "valid", run.spec)
         self._owed.append(self._planned(run))
         return self._owed[0]

@@ -96,7 +96,7 @@ class SimulatedScheduler(Scheduler):
 
     def start(self, directory: Path) -> None:
         super().start(directory)
-        # A hunt makes one run however little time it has. With leads, that is the retry of the first.
+        # A hunt makes one run however little time it has. That is the retry of an observed failure, if any.
         if retry := self._retry(0.0):
             self._owed.append(retry)
 

@@ -17,7 +17,7 @@ from harness.campaigns.calibration.recovery_time import (
     NO_FAILOVER_S,
     in_words,
     measure,
-    outage_lead,
+    observed_outage,
     planned_s,
     recovery_s,
     simulated,
@@ -90,7 +90,7 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """fault type or variant -> why it does not apply to the system"""
     missing: dict[str, FaultObstacle] = {}
     """the fault types and variants that apply, but lack root, a package or a declaration"""
-    leads: list[ObservedFailure] = []
+    observed_failures: list[ObservedFailure] = []
     """the failures that trials and the calibration saw"""
     stated: frozenset[str] = frozenset()
     """the fields of ``base`` that the user has fixed, which keep their values in all runs"""
@@ -376,8 +376,8 @@ def measured(
     if "restart" in subject.sut.stated:
         found_s = recovery_s(subject)
     elif subject.spec.simulated:
-        found_s, lead = simulated(subject)
-        space = space if lead is None else with_lead(space, lead)
+        found_s, failure = simulated(subject)
+        space = space if failure is None else with_failure(space, failure)
     else:
         return calibrated(space, measure(subject, until), say)
     return replace(space, base=replace(space.base, recovery_s=found_s))
@@ -398,15 +398,16 @@ def _calibration(space: SearchSpace) -> RunSpec:
     )
 
 
-def with_lead(space: SearchSpace, lead: ObservedFailure) -> SearchSpace:
+def with_failure(space: SearchSpace, failure: ObservedFailure) -> SearchSpace:
     """Return ``space`` with a failure to try again, but without the faults that the user has left out.
 
     An outage after such a fault is not what the hunt looks for.
     """
-    allowed = [fault for fault in lead.spec.faults if space.allows(_as_named(fault))]
-    if lead.is_outage and lead.spec.faults[-1] not in allowed:
+    allowed = [fault for fault in failure.spec.faults if space.allows(_as_named(fault))]
+    if failure.is_outage and failure.spec.faults[-1] not in allowed:
         return space
-    return replace(space, leads=[*space.leads, replace(lead, spec=replace(lead.spec, faults=allowed))])
+    to_retry = replace(failure, spec=replace(failure.spec, faults=allowed))
+    return replace(space, observed_failures=[*space.observed_failures, to_retry])
 
 
 def _as_named(fault: Fault) -> Fault:
@@ -424,7 +425,7 @@ def calibrated(
     """
     if found.has_failed:
         spec = replace(_calibration(space), workload=workload or space.workloads[0])
-        space = with_lead(space, outage_lead(spec, found))
+        space = with_failure(space, observed_outage(spec, found))
     for line in in_words(found):
         say(line)
     found_s = planned_s(found)

@@ -75,7 +75,7 @@ def batch(
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     large state reaches.
 
-    With the version ``base``, many runs are directed at what has changed since then (focus.py).
+    With the version ``base``, many runs are directed at what has changed since then (directed_runs.py).
     """
     made = Made(ShortRuns(), corpus or Corpus())
     began, started = time.process_time(), time.monotonic()
@@ -102,11 +102,11 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     run.spec.faults = [fault for fault in run.spec.faults if draft.space.allows(fault)]
     draws = draft.streams.stream("derive")
     try:
-        watch = None
+        collector = None
         if base is not None:
             compares = is_compared(made.corpus, draws, is_focused=draft.origin is not None)
-            watch = FeatureCollector(run.spec, draft.origin or run.origin, base if compares else None)
-        signature = _explored(run.spec, made, draws, watch)
+            collector = FeatureCollector(run.spec, draft.origin or run.origin, base if compares else None)
+        signature = _explored(run.spec, made, draws, collector)
     except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
         signature = BROKEN
     if signature is not None:
@@ -115,13 +115,13 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     add_counts(made.totals.settings, varied_settings(draft.space, run.spec))
 
 
-def _explored(spec: RunSpec, made: Made, draws: Stream, watch: FeatureCollector | None) -> str | None:
+def _explored(spec: RunSpec, made: Made, draws: Stream, collector: FeatureCollector | None) -> str | None:
     """Execute a short run, and add what it showed to the corpus. Return its worst anomaly."""
     planned = make_plan(spec)
     recording = Recording(planned, None)
     kinds: list[type] = []
     planned.on_message = lambda _time, _node, message: kinds.append(type(message))
-    planned.on_step = None if watch is None else watch.step
+    planned.on_step = None if collector is None else collector.step
     signature = _counted(planned, recording, made.totals)
     sent = Counter({tag_of(kind): count for kind, count in Counter(kinds).items()})
     if rounds_of(spec) is None:  # time jumps in rounds, so they say nothing about the rates of messages
@@ -129,11 +129,11 @@ def _explored(spec: RunSpec, made: Made, draws: Stream, watch: FeatureCollector 
         made.corpus.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
-    if watch is not None and watch.differs:
+    if collector is not None and collector.differs:
         made.differing.add(spec.seed)
-    if watch is not None and signature is None:
+    if collector is not None and signature is None:
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        watch.add_to(made.corpus, origin_ns, draws)
+        collector.add_to(made.corpus, origin_ns, draws)
     return signature
 
 

@@ -19,7 +19,7 @@ from nodes.kernel import Start
 
 STATE_STEPS = 80
 """States are compared after this many steps, after a recovery, and after a new path through the change."""
-MOMENTS_MAX = 12
+STEP_TIMES_MAX = 12
 """how many steps with one feature are kept"""
 
 
@@ -69,14 +69,14 @@ class FeatureCollector:
                 self._fields.setdefault(field, [StepTime(time_ns, node)])
         value_profile.recent.clear()
 
-    def _add_cases(self, moment: StepTime, event: Any) -> None:
+    def _add_cases(self, step_time: StepTime, event: Any) -> None:
         found = [self._cases[case] for case in value_profile.recent]
         # With the sizes, nearly every path through a common statement would be new.
         if path := {(case.site, _sign(case.value)) for case in value_profile.recent if case.is_changed}:
             found.append(self._paths[event_name(event), frozenset(path)])
-        for moments in found:
-            if len(moments) < MOMENTS_MAX:
-                moments.append(moment)
+        for step_times in found:
+            if len(step_times) < STEP_TIMES_MAX:
+                step_times.append(step_time)
 
     def add_to(self, corpus: Corpus, origin_ns: int, draws: Stream) -> None:
         """Add the run, whose main phase began at ``origin_ns``."""
@@ -88,11 +88,11 @@ class FeatureCollector:
         run = msgspec.msgpack.encode(self._spec)
         end_ns = origin_ns + self._spec.time_limit * 1e9
         found = {Kind.DIFFERENCE: self._differences, Kind.STATE: self._fields, Kind.PATH: self._paths}
-        for case, moments in sorted(self._cases.items()):
-            found.setdefault(Kind.VALUE if case.is_changed else Kind.NEARBY, {})[case] = moments
+        for case, step_times in sorted(self._cases.items()):
+            found.setdefault(Kind.VALUE if case.is_changed else Kind.NEARBY, {})[case] = step_times
         for kind, features in found.items():
-            for key, moments in features.items():
-                at = draws.choice([one for one in moments if one.time_ns < end_ns] or moments)
+            for key, step_times in features.items():
+                at = draws.choice([step for step in step_times if step.time_ns < end_ns] or step_times)
                 us = max(0, (at.time_ns - origin_ns) // 1_000)
                 corpus.add(kind, key, CorpusEntry(run, self._origin, self._steps, us, at.node), draws)
 

@@ -161,10 +161,12 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
     cause = cause_of(tmp_path, [FORGETS, SLOWER, *HARMLESS])
     assert cause.names == ["Node.recover"]
     assert lines_of(cause).strip() == "for record in records[SKIPPED:-8]:"  # data
-    moment = cause.moment
-    assert (moment.node, moment.is_last_chance) == ("n0", True)
-    assert moment.time_ns >= 170_000_000  # the restart, although the function also runs at the first start
-    assert moment.changed != moment.base
+    divergence = cause.divergence
+    assert (divergence.node, divergence.is_last_chance) == ("n0", True)
+    assert (
+        divergence.time_ns >= 170_000_000
+    )  # the restart, although the function also runs at the first start
+    assert divergence.changed != divergence.base
     assert len(cause.lines()) == 5
     assert mentions(" ".join(cause.lines()), "Node.recover", "store.py", "n0")
 
@@ -257,7 +259,7 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
 def test_finds_the_bug_wherever_it_is(tmp_path, change, names):
     cause = cause_of(tmp_path, change)
     assert cause.names == names, cause.reason
-    assert cause.moment is not None
+    assert cause.divergence is not None
 
 
 @pytest.mark.nightly
@@ -291,8 +293,8 @@ def test_a_deleted_override_is_named(tmp_path):
 @pytest.mark.nightly
 def test_shows_the_exception_that_the_change_raises(tmp_path):
     cause = cause_of(tmp_path, [("record.body", "record.text")])
-    assert mentions(cause.moment.changed, "AttributeError")
-    assert mentions(cause.moment.base, "tick")
+    assert mentions(cause.divergence.changed, "AttributeError")
+    assert mentions(cause.divergence.base, "tick")
 
 
 @pytest.mark.nightly

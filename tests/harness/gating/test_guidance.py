@@ -113,7 +113,7 @@ def test_states_differ_in_the_values_and_sizes_of_their_common_fields():
     assert set(differing_fields(node(1, [1]), node(2, [1, 2]))) == {"match", "log"}
 
 
-def lead(seed, **fields):
+def corpus_entry(seed, **fields):
     run = msgspec.msgpack.encode(RunSpec(system="raft", **fields))
     return CorpusEntry(run, Origin("steps", seed), 100, 0, "n1")
 
@@ -123,7 +123,7 @@ def test_rare_features_get_most_runs_until_they_have_had_their_share():
     corpus.runs, corpus.steps = 200, 20_000
     for key, runs in (("rarest", 1), ("rare", 20), ("common", 150)):
         for seed in range(runs):
-            corpus.add(Kind.VALUE, key, lead(seed), draws)
+            corpus.add(Kind.VALUE, key, corpus_entry(seed), draws)
     chosen = Counter(corpus.choose(draws).runs for _ in range(20))
     assert chosen[1] > chosen[20] >= chosen[150] == 0
     for _ in range(40):
@@ -131,16 +131,16 @@ def test_rare_features_get_most_runs_until_they_have_had_their_share():
     assert not corpus.rare(Kind.VALUE)
 
 
-def test_the_descendants_of_one_run_do_not_displace_other_leads():
+def test_the_descendants_of_one_run_do_not_displace_other_entries():
     corpus = Corpus()
     for seed in [1, *[2] * 10]:
-        corpus.add(Kind.STATE, "term", lead(seed), Stream(seed))
-    assert sorted(one.origin.seed for one in corpus.features[Kind.STATE]["term"].leads) == [1, 2]
+        corpus.add(Kind.STATE, "term", corpus_entry(seed), Stream(seed))
+    assert sorted(one.origin.seed for one in corpus.features[Kind.STATE]["term"].entries) == [1, 2]
 
 
-def test_a_similar_run_has_what_all_leads_share():
+def test_a_similar_run_has_what_all_entries_share():
     def run(reads, batch):
-        return lead(batch, options={"config": {"reads": reads, "batch": batch}})
+        return corpus_entry(batch, options={"config": {"reads": reads, "batch": batch}})
 
     candidates = [Generated("steps", one.spec()) for one in (run("log", 1), run("lease", 9), run("log", 2))]
     assert most_similar(candidates, Feature([run("lease", n) for n in (1, 2, 3)])) is candidates[1]

@@ -106,23 +106,25 @@ def test_a_slow_cluster_that_loses_data_still_fails(call: Call, monkeypatch: pyt
 def test_a_failure_that_stays_open_does_not_pass(
     call: Call, monkeypatch: pytest.MonkeyPatch, is_proof: bool, verdict: Verdict, code: int
 ) -> None:
-    space = replace(SPACE, leads=[ObservedFailure(why="a stale read", spec=BASE, is_proof=is_proof)])
+    space = replace(
+        SPACE, observed_failures=[ObservedFailure(why="a stale read", spec=BASE, is_proof=is_proof)]
+    )
     install(monkeypatch, lambda spec: "valid" if spec.nemesis else verdict)
     found, out = hunted(call, monkeypatch, "--runs", "4", "--clusters", "1", space=space)
     assert (found, mentions(out, "unconfirmed", "stale")) == (code, code == 2), out
 
 
-@pytest.mark.parametrize(("nemesis", "leads"), [("kill", 1), ("pause", 0), ("kill:one", 0)])
-def test_only_faults_that_the_user_allows_are_repeated(nemesis: str, leads: int) -> None:
+@pytest.mark.parametrize(("nemesis", "failures"), [("kill", 1), ("pause", 0), ("kill:one", 0)])
+def test_only_faults_that_the_user_allows_are_repeated(nemesis: str, failures: int) -> None:
     space = search_space(BASE, nemesis=[nemesis])
-    assert len(calibrated(space, STALLED, lambda _: None).leads) == leads
+    assert len(calibrated(space, STALLED, lambda _: None).observed_failures) == failures
 
 
 def test_an_anomaly_in_a_trial_is_kept() -> None:
     prepared = prepare(replace(BASE, nodes=1), workload=["register"])
-    [lead] = prepared.space.leads  # the client acknowledges writes, and reads nothing
-    assert (lead.spec.workload, lead.spec.disturbances(), lead.is_proof) == ("register", [], True)
-    assert any(op.type == "ok" for op in lead.history)
+    [failure] = prepared.space.observed_failures  # the client acknowledges writes, and reads nothing
+    assert (failure.spec.workload, failure.spec.disturbances(), failure.is_proof) == ("register", [], True)
+    assert any(op.type == "ok" for op in failure.history)
 
 
 def test_a_simulated_protocol_that_never_serves_again_has_no_recovery_time() -> None:
@@ -136,7 +138,7 @@ def test_a_simulated_protocol_that_never_serves_again_has_no_recovery_time() -> 
     Path("stuck.py").write_text(text.replace("sync=False", "sync=True"))
     space = prepare(RunSpec(system="stuck.py", nodes=1), workload=["register"]).space
     assert space.base.recovery_s is None
-    assert space.leads[0].spec.disturbances()[-1] == "kill:all"
+    assert space.observed_failures[0].spec.disturbances()[-1] == "kill:all"
 
 
 @pytest.mark.nightly
@@ -156,10 +158,12 @@ def test_a_failure_that_was_just_shown_is_not_unconfirmed(
     call: Call, monkeypatch: pytest.MonkeyPatch, second: str, is_open: bool
 ) -> None:
     anomalies = [Anomaly("invariant-violated", data={"invariant": name}) for name in ("durable", second)]
-    leads = [
+    failures = [
         ObservedFailure(why="odd", spec=BASE, results=[Result("invalid", "invariants", [a])])
         for a in anomalies
     ]
     install(monkeypatch, lambda _: "invalid", lambda _: ("invariants", "invariant-violated"))
-    code, out = hunted(call, monkeypatch, "--first", "--clusters", "1", space=replace(SPACE, leads=leads))
+    code, out = hunted(
+        call, monkeypatch, "--first", "--clusters", "1", space=replace(SPACE, observed_failures=failures)
+    )
     assert (code, "unconfirmed" in out, "omit --first" in out) == (1, is_open, is_open), out

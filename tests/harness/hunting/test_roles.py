@@ -144,7 +144,7 @@ def test_a_fixed_primary_lacks_no_variant_that_needs_a_new_leader(space_of, foun
     assert space.base.recovery_s < 1
     assert ("partition:every-leader" in tried(space, []).shapes) != is_fixed
     assert (
-        pairs.ELECTION.trigger in [m.trigger for m in pairs.moments(Draft(space, Streams(1), None))]
+        pairs.ELECTION.trigger in [m.trigger for m in pairs.recovery_events(Draft(space, Streams(1), None))]
     ) != is_fixed
 
 

@@ -1,4 +1,4 @@
-"""Finds the edit that causes a new failure (../README.md, "Finding the harmful edit").
+"""Finds the edit that causes a new failure (harness/gating/README.md, "Finding the harmful edit").
 
 ``explanation.explain`` is the entry. ``hunks`` splits the change, and ``related_hunks`` groups the parts that work
 only together. ``mixtures`` runs the failure with some of them reverted. From such runs, ``suspects`` finds the

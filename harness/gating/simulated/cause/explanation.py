@@ -34,7 +34,7 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
     """the lines that matter, which may be fewer than the edits have"""
     reason: str
     """why the other edits were ruled out, or why none is named"""
-    moment: DivergentStep | None = None
+    divergence: DivergentStep | None = None
 
     def lines(self) -> list[str]:
         """Return the cause as plain text. It quotes the protocol's data, so a page must escape it."""
@@ -48,21 +48,22 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
             f"Cause: the change to {' together with '.join(self.names)} ({where}).",
             f"With it reverted the failure is gone; {self.reason}.",
         ]
-        if (moment := self.moment) is not None:
+        if (divergence := self.divergence) is not None:
             which = (
-                "The last step at which reverting helps" if moment.is_last_chance else "The first difference"
+                "The last step at which reverting helps"
+                if divergence.is_last_chance
+                else "The first difference"
             )
-            node = moment.node
-            lines.append(
-                f"{which}: step {moment.step} at {seconds(moment.time_ns)}, {node} handles {moment.event}."
-            )
-            if moment.changed:
+            node = divergence.node
+            when = seconds(divergence.time_ns)
+            lines.append(f"{which}: step {divergence.step} at {when}, {node} handles {divergence.event}.")
+            if divergence.changed:
                 lines += [
-                    f"With the change, {node} {moment.changed}.",
-                    f"Without it, {node} {moment.base or 'does not'}.",
+                    f"With the change, {node} {divergence.changed}.",
+                    f"Without it, {node} {divergence.base or 'does not'}.",
                 ]
             else:
-                lines += [f"Without the change, {node} {moment.base}.", f"With it, {node} does not."]
+                lines += [f"Without the change, {node} {divergence.base}.", f"With it, {node} does not."]
         return [one_line(line) for line in lines]
 
 
@@ -117,7 +118,7 @@ def _found(spec: RunSpec, signature: str, base: str, change: SplitChange, mixtur
         names=names,
         places=joined(dict.fromkeys(hunk.place for hunk in named)),
         reason=suspects.evidence,
-        moment=harmful_step(mixtures, spec, suspects.aside, harmful, runs, suspects.is_cured),
+        divergence=harmful_step(mixtures, spec, suspects.aside, harmful, runs, suspects.is_cured),
     )
 
 

@@ -63,10 +63,10 @@ def harmful_step(
             def switched(at: float, inspect: int = -1) -> MixtureRun:
                 return mixtures.run(spec, aside, Interference(switch_at=at, inspect=inspect), harmful)
 
-            if (moment := _last_chance(switched, len(runs[0].steps), is_cured)) is not None:
-                return moment
-    moments = (_moment(own, other) for own, other in zip(runs[0].steps, runs[1].steps, strict=False))
-    return next(filter(None, moments), None)
+            if (divergence := _last_chance(switched, len(runs[0].steps), is_cured)) is not None:
+                return divergence
+    divergences = (_divergence(own, other) for own, other in zip(runs[0].steps, runs[1].steps, strict=False))
+    return next(filter(None, divergences), None)
 
 
 def _last_chance(
@@ -84,11 +84,13 @@ def _last_chance(
     own, other = switched(at + 1, at), switched(at, at)
     if is_cured(own) or not is_cured(other) or min(len(own.steps), len(other.steps)) <= at:
         return None
-    moment = _moment(own.steps[at], other.steps[at]) or _in_state(own.steps[at], own.state, other.state)
-    return moment and msgspec.structs.replace(moment, is_last_chance=True)
+    divergence = _divergence(own.steps[at], other.steps[at]) or _in_state(
+        own.steps[at], own.state, other.state
+    )
+    return divergence and msgspec.structs.replace(divergence, is_last_chance=True)
 
 
-def _moment(own: CoreCall, other: CoreCall) -> DivergentStep | None:
+def _divergence(own: CoreCall, other: CoreCall) -> DivergentStep | None:
     """Describe what two versions did in a step; None if it was the same."""
     actions, others = list(_actions(own)), list(_actions(other))
     if actions == others:

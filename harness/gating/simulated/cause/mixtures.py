@@ -118,23 +118,23 @@ SWITCH = _Switch()
 class _Probe(Tap):
     """Records the steps of one run, and carries out its ``Interference``."""
 
-    def __init__(self, setup: Interference, until: float) -> None:
+    def __init__(self, interference: Interference, until: float) -> None:
         super().__init__()
-        self.trial = MixtureRun()
-        self._setup, self._deadline = setup, until
+        self.run = MixtureRun()
+        self._interference, self._deadline = interference, until
 
     def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
         return partial(_ProbedNode, self), partial(NarrowLink, bytes_s) if bytes_s else SimLink
 
     def observe(self, _index: int, _time: int, _node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == panics.KIND and data.get("cause") == panics.EXCEPTION:
-            self.trial.crashes.add(data["why"].partition(":")[0])
+            self.run.crashes.add(data["why"].partition(":")[0])
 
     def is_switched(self) -> bool:
-        index, seen = len(self.trial.steps), self.trial.switchable
+        index, seen = len(self.run.steps), self.run.switchable
         if seen[-1:] != [index]:
             seen.append(index)
-        return index >= self._setup.switch_at
+        return index >= self._interference.switch_at
 
     def step(self, node: Any, call: Callable[..., Any], event: Any, now: kernel.Now) -> Any:
         if time.monotonic() > self._deadline:
@@ -146,23 +146,23 @@ class _Probe(Tap):
         except Exception as e:
             self._add(begun([], panics.raised(e)["why"]), node)
             raise
-        if self._setup.retimed:
+        if self._interference.retimed:
             effects = self._retimed(effects)
         self._add(begun(list(effects) if isinstance(effects, list | tuple) else [], ""), node)
         return effects
 
     def _expected(self) -> CoreCall:
-        index, follow = len(self.trial.steps), self._setup.follow
+        index, follow = len(self.run.steps), self._interference.follow
         if follow is None or index >= len(follow.steps):
             raise _DepartedError
         return follow.steps[index]
 
     def _add(self, step: CoreCall, node: SimNode) -> None:
-        if self._setup.follow is not None and step.outline() != self._expected().outline():
+        if self._interference.follow is not None and step.outline() != self._expected().outline():
             raise _DepartedError
-        if len(self.trial.steps) == self._setup.inspect:
-            self.trial.state = snapshot(node.honest_core)
-        self.trial.steps.append(step)
+        if len(self.run.steps) == self._interference.inspect:
+            self.run.state = snapshot(node.honest_core)
+        self.run.steps.append(step)
 
     def _retimed(self, effects: Sequence[Any]) -> list[Any]:
         timers = (effect for effect in self._expected().effects if type(effect) is kernel.SetTimer)
@@ -170,7 +170,7 @@ class _Probe(Tap):
         for index, own in enumerate(effects):
             if type(own) is kernel.SetTimer and (other := next(timers, own)).name == own.name:
                 shorter, longer = sorted(t.delay_ns_min + t.delay_ns_max for t in (own, other))
-                self.trial.stretch = max(self.trial.stretch, longer / max(1, shorter))
+                self.run.stretch = max(self.run.stretch, longer / max(1, shorter))
                 retimed[index] = other
         return retimed
 
@@ -202,14 +202,14 @@ class Mixtures:
         self,
         spec: RunSpec,
         reverted: frozenset[Hunk],
-        setup: Interference = Interference(),  # noqa: B008  it is immutable
+        interference: Interference = Interference(),  # noqa: B008  it is immutable
         switched: frozenset[Hunk] = frozenset(),
     ) -> MixtureRun:
         """Simulate ``spec`` on a mixture. Raises OutOfTimeError."""
         left_s = self.until - time.monotonic()
         if left_s <= 0:
             raise OutOfTimeError
-        probe, began = _Probe(setup, self.until), time.monotonic()
+        probe, began = _Probe(interference, self.until), time.monotonic()
         SWITCH.is_on = probe.is_switched
         limits = Limits(real_s=math.ceil(min(left_s, self._limit_s)))
         # A mixture is code that nobody wrote, and may fail in any way.
@@ -218,19 +218,18 @@ class Mixtures:
             planned = make_plan(replace(spec, version=version))
             planned.environment = replace(planned.environment, drive=partial(drive, tap=probe))
             recording, loaded = Recording(planned, None), time.monotonic()
-            with _profiling(probe.trial.called) if setup.profiled else nullcontext():
+            with _profiling(probe.run.called) if interference.profiled else nullcontext():
                 recording.make(None)
-            probe.trial.signatures = signatures(recording.results())
-            probe.trial.is_complete = setup.follow is None or len(setup.follow.steps) == len(
-                probe.trial.steps
-            )
+            probe.run.signatures = signatures(recording.results())
+            follow = interference.follow
+            probe.run.is_complete = follow is None or len(follow.steps) == len(probe.run.steps)
             self.run_s = time.monotonic() - loaded
         SWITCH.is_on = bool
-        if not probe.trial.is_complete and time.monotonic() > self.until:
+        if not probe.run.is_complete and time.monotonic() > self.until:
             raise OutOfTimeError
         if self._limit_s == math.inf:
             self._limit_s = SLOWER_MAX * (time.monotonic() - began) + SLACK_S
-        return probe.trial
+        return probe.run
 
     def close(self) -> None:
         SWITCH.is_on = bool

@@ -50,7 +50,7 @@ class Suspects:
         self.evidence = ""
         """why the other hunks were ruled out"""
         self._spec, self._signature, self._change, self._mixtures = spec, signature, change, mixtures
-        self._trials: dict[Group, MixtureRun] = {}
+        self._runs: dict[Group, MixtureRun] = {}
         self.failing = self.without(NONE)
         if signature not in self.failing.signatures:
             raise UndecidedError("the failure did not occur again")
@@ -58,12 +58,12 @@ class Suspects:
     def without(self, hunks: Group) -> MixtureRun:
         """Return the run with these hunks reverted too."""
         reverted = self.aside | hunks
-        if reverted not in self._trials:
-            self._trials[reverted] = self._mixtures.run(self._spec, reverted)
-        return self._trials[reverted]
+        if reverted not in self._runs:
+            self._runs[reverted] = self._mixtures.run(self._spec, reverted)
+        return self._runs[reverted]
 
-    def is_cured(self, trial: MixtureRun) -> bool:
-        return self._works(trial) and self._signature not in trial.signatures
+    def is_cured(self, run: MixtureRun) -> bool:
+        return self._works(run) and self._signature not in run.signatures
 
     def harmful(self, base: str) -> Group:
         """Return the fewest hunks to which the failure can be traced. ``base`` is the version without any."""
@@ -84,14 +84,14 @@ class Suspects:
         owners = dict.fromkeys(hunk.owner for hunk in self._change.hunks if hunk in hunks)
         return [frozenset(hunk for hunk in hunks if hunk.owner == owner) for owner in owners]
 
-    def _works(self, trial: MixtureRun) -> bool:
+    def _works(self, run: MixtureRun) -> bool:
         """Return whether a mixture ran without errors of its own, such as a state with the wrong layout."""
-        return trial.is_complete and trial.crashes <= self.failing.crashes
+        return run.is_complete and run.crashes <= self.failing.crashes
 
     def _repeats(self, hunks: Group, other: MixtureRun) -> bool:
         """Return whether the run without ``hunks`` takes the same course as ``other``, with the same result."""
-        trial = self._mixtures.run(self._spec, self.aside | hunks, Interference(follow=other))
-        return trial.is_complete and trial.signatures == other.signatures
+        run = self._mixtures.run(self._spec, self.aside | hunks, Interference(follow=other))
+        return run.is_complete and run.signatures == other.signatures
 
     def _only_difference(self, suspects: list[Group], base: str) -> list[Group]:
         """If some hunks cannot be reverted at all, return any group whose reversal alone gives the base's run."""
@@ -158,14 +158,14 @@ class Suspects:
 
     def _stretch(self, group: Group) -> float | None:
         """If a group changes only the durations of timers in this run, return the largest factor."""
-        trial = self._mixtures.run(
+        run = self._mixtures.run(
             self._spec, self.aside | group, Interference(follow=self.failing, retimed=True)
         )
-        return trial.stretch if trial.is_complete and self._signature in trial.signatures else None
+        return run.stretch if run.is_complete and self._signature in run.signatures else None
 
     def _fails(self, spec: RunSpec, hunks: Group) -> bool:
-        trial = self.without(hunks) if spec is self._spec else self._mixtures.run(spec, self.aside | hunks)
-        return self._works(trial) and bool(trial.signatures)
+        run = self.without(hunks) if spec is self._spec else self._mixtures.run(spec, self.aside | hunks)
+        return self._works(run) and bool(run.signatures)
 
     def _check_base(self, everything: Group) -> None:
         for spec in islice(self._similar(BRIEF_SHARE), 1, BASE_RUNS + 1):
@@ -205,7 +205,7 @@ class Suspects:
         kept = [hunk for hunk in self._change.hunks if hunk in culprit]
         fewest = _fewest(kept, suffices, optional=len(self._by_definition(culprit)) == 1)
         culprit = frozenset(fewest)
-        self._trials.setdefault(self.aside | culprit, cured)
+        self._runs.setdefault(self.aside | culprit, cured)
         self.partners = (partners | suppliers(culprit, whole)) - culprit
         return culprit
 

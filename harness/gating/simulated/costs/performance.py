@@ -22,8 +22,7 @@ from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.simulated.costs import cost_trials
-from harness.gating.simulated.costs import resource_trials as resources
+from harness.gating.simulated.costs import cost_trials, resource_trials
 from harness.gating.simulated.costs.cost_trials import (
     HEADINGS,
     STALLS,
@@ -174,9 +173,9 @@ def answer(
         if trial.pairs and (trial.wanted or trial.error):
             trial.look(last=True)
     of_short = (result for trial in short for result in trial.results.values())
-    ranking = cost_trials.ranked([*of_short, *resources.worst(long).values()])
+    ranking = cost_trials.ranked([*of_short, *resource_trials.worst(long).values()])
     shown = (worst for worst, *_ in ranking.values() if worst.metric != STALLS or worst.new)
-    warnings = [*resources.possible_leaks(long, new), *unmeasured, *stress.errors()]
+    warnings = [*resource_trials.possible_leaks(long, new), *unmeasured, *stress.errors()]
     still_open = cost_trials.undecided([*short, *long], ranking)
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),

@@ -15,7 +15,12 @@ from harness.gating.simulated.definitions import has_limit
 from harness.gating.simulated.measuring.leaks import Sizes, gaining
 from harness.gating.simulated.measuring.long_runs import LongRun, Pair, Usage
 from harness.gating.simulated.measuring.memory import OBJECT_BYTES, Holder
-from harness.gating.simulated.measuring.stress_faults import BACKLOGS, MANY_MEMBERS, NEW_MEMBERS, TROUBLES
+from harness.gating.simulated.measuring.stress_faults import (
+    BACKLOGS,
+    MANY_MEMBERS,
+    NEW_MEMBERS,
+    STRESS_FAULTS,
+)
 from harness.gating.simulated.measuring.work import WorkCounter
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -33,14 +38,14 @@ TIMERS, FILES = Holder("node", "timers"), Holder("node", "files")
 class _StressRun(LongRun):
     def __init__(self, spec: RunSpec, scenario: str) -> None:
         super().__init__(spec, None)
-        self._scenario, self._trouble = scenario, TROUBLES[scenario]
+        self._scenario, self._fault = scenario, STRESS_FAULTS[scenario]
 
     async def backlog(self, requests: int, *, is_counted: bool) -> None:
         """Let requests pile up, and then expire or drain. In the end a node recovers them from its log."""
         await self.pause(0.5)
         node, before = self._victim(), self.cluster.costs()
         with (self._counter() if is_counted else WorkCounter(())).counting() as work:
-            async with self._trouble.applied(self, node):
+            async with self._fault.applied(self, node):
                 await self._send(requests, node)
             await self.sleep(self.recovery_ns)
             await self.cluster.kill(node := self.leader())
@@ -49,27 +54,27 @@ class _StressRun(LongRun):
         self.usage.sent_bytes = self.cluster.costs().since(before).bytes / requests
 
     async def repeated(self, rounds: int) -> None:
-        trouble, node = self._trouble, self._victim()
+        fault, node = self._fault, self._victim()
         async with AsyncExitStack() as faults:
             for done in range(rounds):
-                if not (done and trouble.is_lasting):
+                if not (done and fault.is_lasting):
                     node = self._victim()
-                    await faults.enter_async_context(trouble.applied(self, node))
+                    await faults.enter_async_context(fault.applied(self, node))
                 await self._send(ROUND_REQUESTS, node)
-                if not trouble.is_lasting:
+                if not fault.is_lasting:
                     await faults.aclose()
                     await self.sleep(self.recovery_ns)
                 self.usage.sizes.append(self._all_sizes())
 
     def _victim(self) -> str:
-        return self.leader() if self._trouble.needs == "leader" else self.follower()
+        return self.leader() if self._fault.needs == "leader" else self.follower()
 
     async def _send(self, requests: int, victim: str) -> None:
         """Send half of the requests to the victim if it is up, and wait until the fault is to end."""
         nodes = [node for node in self.serving() if self.cluster.up(node)] or self.serving()
         if victim in nodes and nodes[1:]:
             nodes = [one for node in nodes if node != victim for one in (victim, node)]
-        end = self.cluster.now() + int(self._trouble.recoveries * self.recovery_ns)
+        end = self.cluster.now() + int(self._fault.recoveries * self.recovery_ns)
         await self.flood(requests, nodes, self.recovery_ns // 8, end)
         await self.cluster.sleep_until(end)
         self._operations += requests

@@ -20,7 +20,7 @@ from harness.gating.simulated.measuring.stress_faults import (
     MISSED,
     MUTED,
     REPEATED,
-    TROUBLES,
+    STRESS_FAULTS,
     Need,
 )
 from harness.planning.random_streams import Stream, Streams
@@ -84,7 +84,7 @@ def _fitted(setups: Sequence[CostSetup], system: SystemUnderTest) -> Iterator[Co
             "lost disk": "disk:lost" in system.tolerates,
             "no quorum": may_fail == spec.nodes - 1 and not (system.has_leader or spec.groups),
         }
-        if has[needs := TROUBLES[scenario].needs]:
+        if has[needs := STRESS_FAULTS[scenario].needs]:
             yield CostSetup(
                 scenario, replace(spec, rate=REQUESTS[-1], spares=1 if needs == "spare" else None)
             )

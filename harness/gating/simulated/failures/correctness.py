@@ -303,8 +303,8 @@ def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: 
 
 def _mark_step(run: Path, cause: explanation.Cause) -> bool:
     """Mark the harmful step in a run's sequence diagram, and return whether it has one."""
-    if cause.moment is None:
+    if cause.divergence is None:
         return False
     first, _, *rest = cause.lines()
-    blame = Blame(cause.moment.node, cause.moment.step, first, rest, numbered_lines(cause.places))
+    blame = Blame(cause.divergence.node, cause.divergence.step, first, rest, numbered_lines(cause.places))
     return record_blame(run, blame)

@@ -1,4 +1,4 @@
-"""Executes the rounds that attribute a simulated failure. The rule that decides is in attribution.py.
+"""Executes the rounds that attribute a simulated failure. The rule that decides is in gating/attribution.py.
 
 A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. A
 round therefore runs the same schedule with another seed.

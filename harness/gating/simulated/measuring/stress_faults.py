@@ -21,7 +21,7 @@ SHARE_PPM = 300_000
 FIRST_CLIENT = 2_000_000_000
 
 
-class Trouble(NamedTuple):
+class StressFault(NamedTuple):
     """A fault at one node, which is the leader if the fault ``needs`` one. It lasts for ``recoveries``."""
 
     applied: Callable[[MeasuredCluster, str], AbstractAsyncContextManager[None]]
@@ -169,15 +169,15 @@ async def _ask(run: MeasuredCluster, nodes: list[str], body: dict[str, object]) 
 MISSED, MUTED = "in a backlog that a node missed", "in a backlog at a node that cannot send"
 MANY_MEMBERS = "in a partition of many members"
 BACKLOGS = {
-    MISSED: Trouble(_down),
-    MUTED: Trouble(_muted, recoveries=3),
-    "in a backlog at a cut-off leader": Trouble(_deposed, "leader", 2),
-    "in a backlog at a paused leader": Trouble(_paused, "leader", 0.25),
-    "in a backlog behind slow disks": Trouble(_slow_disks, "", 0.25),
-    "in a backlog without a quorum": Trouble(_scattered, ""),
-    "in a backlog over lossy links": Trouble(_lossy, ""),
-    "in a backlog for a new member": Trouble(_visited, "spare", 0.25),
-    MANY_MEMBERS: Trouble(_halved, "no quorum", 2),
+    MISSED: StressFault(_down),
+    MUTED: StressFault(_muted, recoveries=3),
+    "in a backlog at a cut-off leader": StressFault(_deposed, "leader", 2),
+    "in a backlog at a paused leader": StressFault(_paused, "leader", 0.25),
+    "in a backlog behind slow disks": StressFault(_slow_disks, "", 0.25),
+    "in a backlog without a quorum": StressFault(_scattered, ""),
+    "in a backlog over lossy links": StressFault(_lossy, ""),
+    "in a backlog for a new member": StressFault(_visited, "spare", 0.25),
+    MANY_MEMBERS: StressFault(_halved, "no quorum", 2),
 }
 """the scenarios in which many clients send a request each, at once"""
 
@@ -185,23 +185,23 @@ CALM, NEW_MEMBERS = "without faults", "as new members come and go"
 ELECTIONS = "under repeated partitions of the leader"
 LOSSY, CRASHES = "while links are lossy", "under repeated crashes of a node"
 REPEATED = {
-    CALM: Trouble(_nothing, "", 0.5),
-    ELECTIONS: Trouble(_isolated, "leader"),
-    "under repeated partitions of a node": Trouble(_isolated, recoveries=2),
-    CRASHES: Trouble(_interrupted),
-    "under repeated losses of a disk": Trouble(_wiped, "lost disk"),
-    "under repeated hand-overs": Trouble(_handed_over, "hand-over"),
-    "under repeated total partitions": Trouble(_scattered, ""),
-    "under malformed requests": Trouble(_malformed, "", 0.5),
-    "as a member comes and goes": Trouble(_visited, "spare"),
-    NEW_MEMBERS: Trouble(_visited, "spares"),
-    "while a node is unreachable": Trouble(_isolated, is_lasting=True),
-    "while a node cannot send": Trouble(_muted, is_lasting=True),
-    LOSSY: Trouble(_lossy, "", 3, is_lasting=True),
+    CALM: StressFault(_nothing, "", 0.5),
+    ELECTIONS: StressFault(_isolated, "leader"),
+    "under repeated partitions of a node": StressFault(_isolated, recoveries=2),
+    CRASHES: StressFault(_interrupted),
+    "under repeated losses of a disk": StressFault(_wiped, "lost disk"),
+    "under repeated hand-overs": StressFault(_handed_over, "hand-over"),
+    "under repeated total partitions": StressFault(_scattered, ""),
+    "under malformed requests": StressFault(_malformed, "", 0.5),
+    "as a member comes and goes": StressFault(_visited, "spare"),
+    NEW_MEMBERS: StressFault(_visited, "spares"),
+    "while a node is unreachable": StressFault(_isolated, is_lasting=True),
+    "while a node cannot send": StressFault(_muted, is_lasting=True),
+    LOSSY: StressFault(_lossy, "", 3, is_lasting=True),
     **{
-        f"under byzantine:{way}": Trouble(partial(_lying, way), "liar", is_lasting=True)
+        f"under byzantine:{way}": StressFault(partial(_lying, way), "liar", is_lasting=True)
         for way in ("improvise", "equivocate", "tamper", "replay")
     },
 }
 """the scenarios with many rounds of a few requests"""
-TROUBLES = BACKLOGS | REPEATED
+STRESS_FAULTS = BACKLOGS | REPEATED

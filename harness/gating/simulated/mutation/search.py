@@ -107,10 +107,10 @@ class Search:
         return self
 
     def _replay(self, spec: RunSpec) -> None:
-        watch = FeatureCollector(spec, Origin("", spec.seed), self.original)
+        collector = FeatureCollector(spec, Origin("", spec.seed), self.original)
         try:
             planned = make_plan(spec)
-            planned.on_step = watch.step
+            planned.on_step = collector.step
             recording = Recording(planned, None)
             with within(LIMITS):
                 recording.make(None)
@@ -126,7 +126,7 @@ class Search:
             self._check(spec, found[0])
             return
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        watch.add_to(self.corpus, origin_ns, Streams(self.seed + self.runs).stream("derive"))
+        collector.add_to(self.corpus, origin_ns, Streams(self.seed + self.runs).stream("derive"))
 
     def _explore(self, space: SearchSpace) -> None:
         seed = self.seed + self.new_runs

@@ -85,15 +85,15 @@ class Simulation:
     reaching: dict[int, list[RunSpec]] = field(default_factory=dict)
     """changed statement -> the runs that executed it"""
 
-    def add(self, trial: UpgradeRun) -> None:
+    def add(self, run: UpgradeRun) -> None:
         self.runs += 1
-        self.checked += trial.is_checked
-        self.crossed.update(trial.crossed)
-        for anomaly in trial.mismatches:
+        self.checked += run.is_checked
+        self.crossed.update(run.crossed)
+        for anomaly in run.mismatches:
             subject = anomaly.facts.what, anomaly.facts.tag, anomaly.facts.field
-            self.mismatches.setdefault(subject, (anomaly, trial.spec))
-        for statement in sorted(trial.executed):
-            self.reaching.setdefault(statement, []).append(trial.spec)
+            self.mismatches.setdefault(subject, (anomaly, run.spec))
+        for statement in sorted(run.executed):
+            self.reaching.setdefault(statement, []).append(run.spec)
 
 
 def upgrade_space(inquiry: Inquiry) -> SearchSpace:
@@ -153,7 +153,7 @@ class _Upgrades(SimulatedExperiment):
             return []
         if done < SHORT.if_unknown:
             return super().repeat(run, arms, done)
-        return [self.round_of(_run(self._space, run.spec.seed + ENOUGH + done), arms)]
+        return [self.round_of(_upgrade_spec(self._space, run.spec.seed + ENOUGH + done), arms)]
 
 
 def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
@@ -161,13 +161,13 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
     found = Simulation()
     upgrades = _Upgrades(inquiry, space)
     cases: list[FailureCase] = []
-    specs = (_next_run(space, inquiry.seed + number, found) for number in range(ENOUGH))
+    specs = (_next_spec(space, inquiry.seed + number, found) for number in range(ENOUGH))
     spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
-    with closing(_trials(specs, inquiry)) as trials:
-        for trial in trials:
-            found.add(trial)
-            if trial.signatures and not trial.mismatches:
-                cases += upgrades.cases(trial, found.runs)
+    with closing(_execute_all(specs, inquiry)) as runs:
+        for run in runs:
+            found.add(run)
+            if run.signatures and not run.mismatches:
+                cases += upgrades.cases(run, found.runs)
             if any(case.is_new for case in cases):
                 break
             # However slow the machine is, the first runs are made: without them there is no answer.
@@ -182,16 +182,16 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
     return found
 
 
-def _next_run(space: SearchSpace, seed: int, found: Simulation) -> RunSpec:
+def _next_spec(space: SearchSpace, seed: int, found: Simulation) -> RunSpec:
     """Return a new run. Every other one has the settings and faults of one that executed a rare statement."""
     rare = [specs for specs in found.reaching.values() if len(specs) <= RARE * found.runs]
     if seed % 2 or not rare:
-        return _run(space, seed)
+        return _upgrade_spec(space, seed)
     draws = Streams(seed).stream("rare")
     return replace(draws.choice(draws.choice(rare)), seed=seed)
 
 
-def _run(space: SearchSpace, seed: int) -> RunSpec:
+def _upgrade_spec(space: SearchSpace, seed: int) -> RunSpec:
     spec = short_run(space, seed)
     if seed % LONGER_EVERY:
         return spec
@@ -199,17 +199,19 @@ def _run(space: SearchSpace, seed: int) -> RunSpec:
     return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
 
 
-def _trials(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun, None, None]:
+def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun, None, None]:
     """Execute runs, in worker processes if there are several."""
     if inquiry.jobs == 1 and inquiry.copies is None:
         with seldom_collecting():
-            yield from map(_trial, specs)
+            yield from map(_execute_one, specs)
         return
 
     def batch() -> Batch | None:
         some = list(islice(specs, BATCH))
         return (
-            Batch(f"upgrades from seed {some[0].seed}", partial(_executed, some), some[0]) if some else None
+            Batch(f"upgrades from seed {some[0].seed}", partial(_execute_batch, some), some[0])
+            if some
+            else None
         )
 
     with inquiry.pool() as pool:
@@ -219,18 +221,18 @@ def _trials(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun,
             yield from made
 
 
-def _executed(specs: Iterable[RunSpec]) -> list[UpgradeRun]:
+def _execute_batch(specs: Iterable[RunSpec]) -> list[UpgradeRun]:
     """Execute runs up to the first that cannot be completed, because the others may hang too."""
-    trials = []
+    runs = []
     with seldom_collecting():
         for spec in specs:
-            trials.append(_trial(spec))
-            if trials[-1].error:
+            runs.append(_execute_one(spec))
+            if runs[-1].error:
                 break
-    return trials
+    return runs
 
 
-def _trial(spec: RunSpec) -> UpgradeRun:
+def _execute_one(spec: RunSpec) -> UpgradeRun:
     """Execute a run without files."""
     probes.recent.clear()
     try:

@@ -1,8 +1,8 @@
 """The recipe in which a second fault lands in the recovery from a first one.
 
-The first fault provokes a *moment*: an election, a failed write, or a renamed file such as a snapshot. The second one
-has that moment as its trigger, so it needs no knowledge of the system's timing. It crashes a node or all of them, or
-it forces a change of the leader. A first fault on any one node is aimed at each role in turn (roles.py).
+The first fault provokes a *recovery event*: an election, a failed write, or a renamed file such as a snapshot. The
+second one has that event as its trigger, so it needs no knowledge of the system's timing. It crashes a node or all of
+them, or it forces a change of the leader. A first fault on any one node is aimed at each role in turn (roles.py).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from nemeses.schedule import outlasting_ms
 RECIPE = "pairs"
 SETS = ("time_limit",)
 DELAYS_MS = (0, 0, 30, 300)
-"""how long after its moment the second fault comes"""
+"""how long after its event the second fault comes"""
 CROWDED_ONE_IN = 4
 """The first of so many runs has a crowd at the full rate. At a low rate, a deposed leader has hardly any requests."""
 
@@ -87,8 +87,8 @@ RENAMED_FILE = RecoveryEvent(
 )
 
 
-def moments(draft: Draft) -> list[RecoveryEvent]:
-    """Return the moments that a run may wait for now, each with only those faults that it may have."""
+def recovery_events(draft: Draft) -> list[RecoveryEvent]:
+    """Return the events that a run may wait for now, each with only those faults that it may have."""
     space = draft.space
     if space.nemesis or space.base.upgrade_from:
         return []
@@ -112,7 +112,7 @@ def moments(draft: Draft) -> list[RecoveryEvent]:
 
 def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
     """Return a run of several pairs, one after another; None if the system has none."""
-    space, possible = draft.space, moments(draft)
+    space, possible = draft.space, recovery_events(draft)
     if not possible:
         return None
     spec = replace(space.base, seed=draft.streams.seed, workload=draws.choice(telling(space.workloads)))
@@ -130,7 +130,7 @@ def paired_run(draft: Draft, draws: Stream) -> RunSpec | None:
         tries[pair.name] += 1
         faults += first, second
         end_ms = max(fault.end_ms for fault in faults)
-    # A moment that never comes does not waste the run.
+    # An event that never comes does not waste the run.
     options = {**spec.options, "checker": {"any_fault": True, **spec.options.get("checker", {})}}
     spec = replace(spec, nemesis=[], faults=faults, time_limit=(end_ms + CALM_MS) / 1000, options=options)
     spec = paced(space, spec, draws)
@@ -146,13 +146,13 @@ def planned_in(space: SearchSpace, spec: RunSpec) -> Iterator[tuple[str, ...]]:
         yield f"{first.family}:{first.shape}", role.name, f"{second.family}:{second.shape}"
 
 
-def _least_tried(space: SearchSpace, moment: RecoveryEvent, tries: Counter[tuple[str, ...]]) -> Pair:
-    """Return the first of a moment's least tried pairs, in the order of the roles and then of the second faults."""
+def _least_tried(space: SearchSpace, event: RecoveryEvent, tries: Counter[tuple[str, ...]]) -> Pair:
+    """Return the first of an event's least tried pairs, in the order of the roles and then of the second faults."""
     ordered = [
-        Pair(first, role, second, moment.trigger)
+        Pair(first, role, second, event.trigger)
         for role in roles(space)
-        for second in moment.seconds
-        for first, target in moment.firsts
+        for second in event.seconds
+        for first, target in event.firsts
         if target == ANY.name or role == LEADER
     ]
     return min(ordered, key=lambda pair: tries[pair.name])

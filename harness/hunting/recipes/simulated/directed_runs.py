@@ -1,8 +1,8 @@
 """Directs a hunt's short runs at a change to the protocol.
 
 A run can only show the harm of a change after the changed code has acted differently from the base version. So the
-hunt watches every run (watch.py), keeps those that came nearest to that (corpus.py), and generates runs that go on
-from them, or that resemble them.
+hunt collects every run's features (run_features.py), keeps the runs that came nearest to that (corpus.py), and
+generates runs that go on from them, or that resemble them.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ COMMON, SAMPLE_PPM = 4, 250_000
 SEEDS_MAX = 40
 """how many runs are generated in search of one that varies a setting"""
 CANDIDATES = 12
-"""how many runs are generated in search of one that resembles the leads"""
+"""how many runs are generated in search of one that resembles a feature's entries in the corpus"""
 BRANCHED_PPM = 600_000
-"""the share of the focused runs that go on from their lead, if they can"""
+"""the share of the focused runs that go on from their entry in the corpus, if they can"""
 RECOVERIES_MAX = 14
 """No run goes on from a later step than this many recovery times, because it must first repeat all earlier ones."""
 
@@ -59,7 +59,7 @@ def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> 
 
 
 def focused_ppm(draft: Draft) -> int:
-    """Return the share of the runs that follow leads, which is greatest if few runs differ from the base."""
+    """Return the share of the runs that start from the corpus, which is greatest if few runs differ from the base."""
     corpus = draft.corpus
     if corpus.rare(Kind.DIFFERENCE) and corpus.seldom_differs:
         return 700_000
@@ -69,40 +69,40 @@ def focused_ppm(draft: Draft) -> int:
 
 
 def focused_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec:
-    """Return a run that goes on from a lead, repeats it with another seed, or is a similar one of ``recipes``."""
+    """Go on from a corpus entry, repeat it with another seed, or return a similar run of ``recipes``."""
     feature = draft.corpus.choose(draws)
-    lead = draws.choice(feature.leads)
-    draft.origin = lead.origin
-    parent = lead.spec()
-    if draws.chance(BRANCHED_PPM) and (spec := _branch(draft, parent, lead, draws)):
+    entry = draws.choice(feature.entries)
+    draft.origin = entry.origin
+    parent = entry.spec()
+    if draws.chance(BRANCHED_PPM) and (spec := _branch(draft, parent, entry, draws)):
         return spec
     if parent.short_ns and draws.below(2):
         return replace(parent, seed=draft.streams.seed)
-    same = [recipe._replace(share_ppm=None) for recipe in recipes if recipe.name == lead.origin.recipe]
+    same = [recipe._replace(share_ppm=None) for recipe in recipes if recipe.name == entry.origin.recipe]
     candidates = [_other_run([*same, *recipes], draft, draws) for _ in range(CANDIDATES)]
     run = most_similar(candidates, feature)
     draft.origin = run.origin
     return run.spec
 
 
-def _branch(draft: Draft, parent: RunSpec, lead: CorpusEntry, draws: Stream) -> RunSpec | None:
-    """Return a run with other steps from the lead's on, or from a little earlier. Only a run in rounds can branch."""
+def _branch(draft: Draft, parent: RunSpec, entry: CorpusEntry, draws: Stream) -> RunSpec | None:
+    """Return a run that branches at the entry's step, or a little earlier. Only a run in rounds can branch."""
     if rounds_of(parent) is None:
         return None
     recovery_us = parent.short_ns // 1_000
-    us = lead.us if draws.below(4) else max(0, lead.us - draws.below(recovery_us))
+    us = entry.us if draws.below(4) else max(0, entry.us - draws.below(recovery_us))
     if us > RECOVERIES_MAX * recovery_us:
         return None
     end_us = round(parent.time_limit * 1e6)
-    return branched_run(draft.space, parent, min(us + 1, end_us), draws, lead.node)
+    return branched_run(draft.space, parent, min(us + 1, end_us), draws, entry.node)
 
 
 def most_similar(candidates: Sequence[Generated], feature: Feature) -> Generated:
-    """Return the candidate with the most traits that the leads share, and that few other candidates have.
+    """Return the candidate with the most traits that the feature's entries share, and that few other candidates have.
 
     This is directed swarm testing (Alipour et al., ISSTA 2016).
     """
-    shared = Counter(trait for lead in feature.leads for trait in _traits(lead.spec()))
+    shared = Counter(trait for entry in feature.entries for trait in _traits(entry.spec()))
     traits = [_traits(run.spec) for run in candidates]
     usual = Counter(trait for some in traits for trait in some)
     scores = [sum(shared[one] ** 4 * (len(candidates) - usual[one]) for one in some) for some in traits]

@@ -80,7 +80,7 @@ LOST_SNAPSHOTS_PPM, SNAPSHOT_ENTRIES_MAX, OPERATIONS_SNAPSHOTS = 400_000, 4, 90
 system tolerates that, and their least value of ``OPERATIONS``.
 """
 DENSE_ONLY = ("step:isolate", "step:pause", "request:read-back", "request:after-restart", "request:cut-off")
-"""variants that pay only if they fire many times (generate_dense_run.py)"""
+"""variants that pay only if they fire many times (dense_runs.py)"""
 FLOODS = 10
 """the floods of writes that give a deposed leader a long uncommitted tail"""
 LONG_TAIL = ("step:isolate", "request:cut-off", "request:new-leader")
