@@ -318,6 +318,8 @@ MOVED = {
 """old module, package or ``module:attribute`` -> the module or package that has it now"""
 
 RENAMED = {
+    "harness.running.phases": {"take": "run_phases"},
+    "harness.running.verdict.checking": {"judge": "run_checkers", "judged": "result_of"},
     "harness.campaigns.calibration.observed_failures": {"Lead": "ObservedFailure"},
     "harness.campaigns.executing.jobs": {"Failure": "JobError", "Place": "WorkerPool"},
     "harness.campaigns.failures.known_failures": {"Failure": "KnownFailure"},

@@ -28,7 +28,7 @@ from harness.running.drivers.driver_calls import DriverCalls
 from harness.running.drivers.functions import Functions
 from harness.running.ending.endings import awaited_write, ending_of
 from harness.running.ending.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
-from harness.running.faults.nemesis_driver import NemesisDriver, Triggers
+from harness.running.faults.nemesis_driver import AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
 from harness.running.faults.point_sweep import Sweeping
 from harness.running.faults.point_tally import PointTally
 from harness.running.recording.ledger import Ledger
@@ -39,19 +39,20 @@ from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit
 
 SETUP_PROCESS = 1_000_000_000
-"""Process number of the client that sends setup requests. They are not recorded in the history."""
+"""The client that sends setup requests has this process number. Its requests are not recorded in the history."""
 SHORT_PAUSES = 8
-"""in a short run, clients that must wait pause for the recovery time divided by this"""
+"""In a short run, a client that must wait pauses for the recovery time divided by this number."""
 PROGRESS_NS = SECOND // 5
+"""Progress is reported at this interval."""
 
 OnProgress = Callable[[int, int, str], None]
-"""called now and then with the run's time in ns, the number of ops so far, and the driver or check that it awaits"""
+"""A progress callback gets the run's time in ns, the number of ops so far, and the driver or check being awaited."""
 
 
-async def take(
+async def run_phases(
     planned: Plan,
     ledger: Ledger,
-    guard: OnlineChecks,
+    online_checks: OnlineChecks,
     triggers: Triggers,
     on_progress: OnProgress | None,
     cluster: Cluster,
@@ -62,11 +63,12 @@ async def take(
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
     a harness self-check fails, and UsageError if the setup fails, unless the cluster has seen a defect.
     """
-    run = _Run(planned, ledger, guard, triggers, cluster, needs)
+    run = _Run(planned, ledger, online_checks, triggers, cluster, needs)
     is_set_up = await run.start(start_nodes=start)
     if on_progress is not None:
         cluster.spawn(run.report_progress(on_progress))
-    is_set_up = is_set_up and await run.try_functions()
+    if is_set_up:
+        is_set_up = await run.set_up_user_functions()
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     if not is_set_up:  # operations need the setup; the checkers report why it failed
         return
@@ -83,7 +85,7 @@ class _Run:
         self,
         planned: Plan,
         ledger: Ledger,
-        guard: OnlineChecks,
+        online_checks: OnlineChecks,
         triggers: Triggers,
         cluster: Cluster,
         needs: RequestNeeds | None,
@@ -91,11 +93,11 @@ class _Run:
         spec = planned.spec
         self._planned = planned
         self._ledger = ledger
-        self._guard = guard
+        self._online_checks = online_checks
         self._triggers = triggers
         self._cluster = cluster
         self._is_polled = "settle_s" not in planned.sut.stated
-        """whether the nodes are asked until they agree, because the system does not say how long that takes"""
+        """If the system does not state how long its nodes take to agree, they are polled until they do."""
         self._is_over = False
         self._attempts = Attempts(cluster)
         caller = partial(caller_of(planned, cluster), self._attempts)
@@ -111,42 +113,45 @@ class _Run:
             spec.clients(),
             lambda process: caller(process=process),
             planned.streams.stream("generator"),
-            spec.short_ns // SHORT_PAUSES or POLL_NS,
+            _pause_ns(planned, usual_ns=POLL_NS),
             self._routing,
             needs,
         )
         cluster.on_prompt(self._interpreter.prompt)
         self._interpreter.on_write = cluster.wrote
-        is_driven = (
-            spec.drivers and not spec.operations
-        )  # written operations have their own numbers and times
-        self._calls = DriverCalls(planned, cluster, self._functions, self._interpreter) if is_driven else None
+        self._driver_calls: DriverCalls | None = None
+        # A run with a list of operations calls its drivers as that list says.
+        if spec.drivers and not spec.operations:
+            self._driver_calls = DriverCalls(planned, cluster, self._functions, self._interpreter)
+        awaited: AwaitedWrite | AwaitedCalls | None = awaited_write(planned, reads)
+        if awaited is None and self._driver_calls is not None:
+            awaited = self._driver_calls.between_faults()
         assert planned.families is not None
-        groups = {node: group.name for group in planned.sut.groups for node in group.nodes}
-        self._driver = NemesisDriver(
+        group_of = {node: group.name for group in planned.sut.groups for node in group.nodes}
+        self._nemesis = NemesisDriver(
             planned.schedule,
             planned.families,
-            cluster,
-            cluster,
-            ledger,
-            planned.streams,
-            triggers,
-            guard,
-            Sweeping(PointTally(planned.points_file, spec.workload), reads, groups),
-            awaited_write(planned, reads) or (None if self._calls is None else self._calls.between_faults()),
+            runtime=cluster,
+            port=cluster,
+            recorder=ledger,
+            streams=planned.streams,
+            triggers=triggers,
+            watch=online_checks,
+            sweeping=Sweeping(PointTally(planned.points_file, spec.workload), reads, group_of),
+            awaited=awaited,
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 
     @property
-    def _is_decided(self) -> bool:
+    def _has_failed(self) -> bool:
         """Whether the run has failed already, so that it need not wait in real time to prove an outage."""
-        return self._guard.over() and not self._planned.spec.simulated
+        return self._online_checks.over() and not self._planned.spec.simulated
 
     async def start(self, *, start_nodes: bool) -> bool:
         """Start the nodes and set up the workload. Return False if a defect of the system made the setup fail."""
         planned = self._planned
         cluster = self._cluster
-        absent = await self._driver.prepare()
+        absent = await self._nemesis.prepare()
         if start_nodes:
             await cluster.start_all()
         unserved = absent | (set(cluster.nodes) - set(planned.served))
@@ -170,10 +175,12 @@ class _Run:
             await requests.await_set_up(planned, cluster, call, present)
         return True
 
-    async def try_functions(self) -> bool:
+    async def set_up_user_functions(self) -> bool:
         """Run the user's setup, and show that the drivers work. Return False if one fails an assertion."""
         await self._functions.set_up()
-        return self._calls is None or await self._calls.first()
+        if self._driver_calls is None:
+            return True
+        return await self._driver_calls.first()
 
     async def main_phase(self) -> Gen:
         """Run the clients under faults until the last one has healed. Return the operations that were not sent."""
@@ -187,26 +194,31 @@ class _Run:
         cluster.spawn(inject())
         self._functions.begin()
         main = requests.main(self._planned, cluster)
-        main = self._ending.limited(main if self._calls is None else self._calls.continued(main))
-        rest = cast("Until", await self._interpreter.run(Until(self._guard.over, main)))
-        # Written operations choose their own times, and a stack without drivers has no clients to wait for.
+        if self._driver_calls is not None:
+            main = self._driver_calls.continued(main)
+        main = self._ending.limited(main)
+        rest = cast("Until", await self._interpreter.run(Until(self._online_checks.over, main)))
+        # From now on, a fault comes too late for any client to notice it. That is no mistake if the run lists its
+        # operations with their times, or if it has no clients at all.
         if not self._planned.spec.operations and self._ledger.requests:
-            self._driver.has_clients = False
+            self._nemesis.has_clients = False
         await cluster.receive(healed, None)
         return rest.gen
 
     async def _inject_faults(self) -> None:
         began_ns = self._cluster.now()
         try:
-            await self._driver.run(began_ns)
+            await self._nemesis.run(began_ns)
         finally:
-            self._planned.schedule = self._driver.schedule
+            self._planned.schedule = self._nemesis.schedule
         limit_ns = began_ns + int(self._planned.spec.time_limit * SECOND)
         await self._ending.after_faults(self._interpreter, limit_ns)
 
     async def report_progress(self, on_progress: OnProgress) -> None:
         while not self._is_over:
-            awaited = (self._calls and self._calls.awaited) or self._functions.awaited
+            awaited = self._functions.awaited
+            if self._driver_calls is not None and self._driver_calls.awaited:
+                awaited = self._driver_calls.awaited
             on_progress(self._cluster.now(), len(self._ledger), awaited)
             await self._cluster.sleep_until(self._cluster.now() + PROGRESS_NS)
 
@@ -219,13 +231,15 @@ class _Run:
         if self._routing is not None:
             self._routing.end(gone)
         await cluster.tend()
-        if isinstance(unsent, TimeLimit | Until) and not (gone or spec.operations or spec.drivers):
-            writes = Until(self._guard.over, unsent.gen)
+        is_generated = not (spec.operations or spec.drivers)
+        # Both of these generators only end the main phase, so the workload's generator inside them can go on.
+        if isinstance(unsent, TimeLimit | Until) and is_generated and not gone:
+            writes = Until(self._online_checks.over, unsent.gen)
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()
         await _await_detection(planned, cluster, away(recorded_faults(self._ledger.faults)))
-        # The final calls of drivers are repeated for the allowance.
-        if self._calls is None and not self._is_decided:
+        # A run with drivers need not wait here, because it repeats their final calls until the allowance is over.
+        if self._driver_calls is None and not self._has_failed:
             await self._ending.await_recovery(gone)
         if self._is_polled and not spec.operations:
             await requests.settle(planned, cluster, self._interpreter, gone, self._ending.quiet_until_ns)
@@ -242,13 +256,13 @@ class _Run:
             await self._interpreter.run(requests.final(planned, cluster, gone))
         if not (spec.operations or spec.drivers):
             unready = self._triggers.unready
-            if not self._is_decided:
+            if not self._has_failed:
                 await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
             quiet_until_ns = self._ending.quiet_until_ns
             await repeat_lagging_reads(
                 planned, cluster, self._ledger, self._interpreter, gone, quiet_until_ns
             )
-        await self._functions.finish(None if self._calls is None else self._calls.final)
+        await self._functions.finish(None if self._driver_calls is None else self._driver_calls.final)
         self._is_over = True
         await cluster.refresh()
         raise_on(unhealed(self._ledger.faults, await cluster.observe(), links_before, cluster.links()))
@@ -266,44 +280,59 @@ async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]
     limit_s = len(crashed) * system.detection_s(len(cluster.nodes), planned.config)
     deadline_ns = cluster.now() + int(limit_s * SECOND)
     pause_ns = int(settle_s(planned) * SECOND) or PAUSE_NS
-    while cluster.now() < deadline_ns and not all(map(crashed.isdisjoint, (await cluster.roster()).values())):
+    while cluster.now() < deadline_ns:
+        rosters = await cluster.roster()
+        if all(crashed.isdisjoint(members) for members in rosters.values()):
+            return
         await cluster.sleep_until(min(deadline_ns, cluster.now() + pause_ns))
+
+
+def _pause_ns(planned: Plan, usual_ns: int) -> int:
+    """Return how long a client pauses when it must wait. A short run scales that to the system's recovery time."""
+    scaled_ns = planned.spec.short_ns // SHORT_PAUSES
+    return scaled_ns if scaled_ns > 0 else usual_ns
 
 
 def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
     """Return a ``Caller`` factory configured for the system: timeout, retries, signing and reply quorum."""
     system, config = planned.sut, planned.config
     bug = system.bugs.get(planned.spec.bug or "")
+    replies_needed = system.answers(len(cluster.nodes))
+    if bug is not None and bug.answers:  # The planted bug is that clients accept another number of replies.
+        replies_needed = bug.answers
+    unusual_seed = UNUSUAL_DATA.of(planned.spec)
     return partial(
         Caller,
         nodes=planned.served if system.groups else cluster.nodes,
         timeout_ns=int(planned.spec.op_timeout * SECOND),
         sessions=system.sessions and RETRIES.of(planned.spec),
-        answers=(bug and bug.answers) or system.answers(len(cluster.nodes)),
+        answers=replies_needed,
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,
         translate=_translation(planned),
-        naming=partial(unusual_client, seed) if (seed := UNUSUAL_DATA.of(planned.spec)) else None,
+        naming=partial(unusual_client, unusual_seed) if unusual_seed else None,
         sessionless=tuple(system.sessionless),
-        pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
+        pause_ns=_pause_ns(planned, usual_ns=PAUSE_NS),
     )
 
 
 def _translation(planned: Plan) -> Translate | None:
-    """Return what turns the workload's requests into those that the nodes get."""
-    spec, workload, translate = planned.spec, planned.workload, planned.sut.translate
-    seed, size = UNUSUAL_DATA.of(spec), VALUE_BYTES.of(spec)
-    if seed and spec.workload in READS:
-        return UnusualData(seed, spec.workload, workload.requests, size, translate)
-    return with_large_values(translate, size, is_random=not spec.simulated)
+    """Return the function that converts the workload's requests for the nodes, or None if none is needed."""
+    spec = planned.spec
+    unusual_seed = UNUSUAL_DATA.of(spec)
+    value_bytes = VALUE_BYTES.of(spec)
+    if unusual_seed and spec.workload in READS:
+        return UnusualData(
+            unusual_seed, spec.workload, planned.workload.requests, value_bytes, planned.sut.translate
+        )
+    return with_large_values(planned.sut.translate, value_bytes, is_random=not spec.simulated)
 
 
 def setup_caller(planned: Plan, cluster: Cluster, wire: Wire) -> Caller:
-    """Return the sender of setup requests. The run's own clients may give up before a forwarded request returns."""
-    timeout_s = setup_timeout_s(planned)
-    return caller_of(planned, cluster)(
-        wire, process=SETUP_PROCESS, timeout_ns=int(timeout_s * SECOND), naming=None
-    )
+    """Return the sender of setup requests. It has its own timeout, as the run's may be too short for a setup."""
+    timeout_ns = int(setup_timeout_s(planned) * SECOND)
+    new_caller = caller_of(planned, cluster)
+    return new_caller(wire, process=SETUP_PROCESS, timeout_ns=timeout_ns, naming=None)
 
 
 def routing_of(planned: Plan, cluster: Cluster) -> LeaderRouting | None:

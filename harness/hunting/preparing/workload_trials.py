@@ -45,7 +45,7 @@ from harness.running import phases
 from harness.running.faults.nemesis_driver import Triggers
 from harness.running.recording.history_recorder import Recorder
 from harness.running.recording.ledger import Ledger
-from harness.running.verdict.checking import judge
+from harness.running.verdict.checking import run_checkers
 from harness.running.verdict.client_mistakes import never_served, text_for_integer
 from harness.running.verdict.online_checking import OnlineChecks
 from harness.storage.trace_file import Elections
@@ -256,10 +256,12 @@ async def outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> tu
     """Run a workload on a cluster that has started. Return why it cannot be used ("" if it can), and the results."""
     guard = OnlineChecks(recorder, [])
     await cluster.serve(planned.workload.name)
-    run = phases.take(planned, Ledger(guard), guard, Triggers(planned.roles), None, cluster, start=False)
+    run = phases.run_phases(
+        planned, Ledger(guard), guard, Triggers(planned.roles), None, cluster, start=False
+    )
     try:
         await contained(run, cluster)
-        results = judge(planned.checkers, Record(recorder.ops, options=options_of(planned)), [])
+        results = run_checkers(planned.checkers, Record(recorder.ops, options=options_of(planned)), [])
     except CutOffError:
         raise
     except (UsageError, HarnessError, UserFileError) as e:

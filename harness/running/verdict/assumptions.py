@@ -1,4 +1,4 @@
-"""Names the promise that would make a third-party system's failure no failure (docs/promises.md).
+"""Adds a hint to a third-party system's failure if a weaker promise of durability allows it (docs/promises.md).
 
 The text goes into the ``data`` of each anomaly that it concerns, from which summaries quote it.
 """
@@ -13,7 +13,7 @@ from checkers.record import Record
 from checkers.result import Anomaly, Result
 from harness.planning.promises import ASSUMPTION
 from harness.planning.skipped_faults import NEED_SYNCS
-from harness.running.verdict.checking import judge
+from harness.running.verdict.checking import run_checkers
 from nemeses.crash_points import POWER_LOSS
 
 UNDURABLE_READS = (
@@ -31,30 +31,36 @@ def with_durability_assumptions(result: Result, record: Record) -> Result:
     if result.verdict != "invalid":
         return result
     if _rests_on_undurable_reads(result, record):
-        return replace(result, anomalies=[_assuming(one, UNDURABLE_READS) for one in result.anomalies])
-    losses = [fault.start.index for fault in faults(record.history) if fault.start and _loses_unsynced(fault)]
+        return replace(
+            result, anomalies=[_with_hint(anomaly, UNDURABLE_READS) for anomaly in result.anomalies]
+        )
+    losses = [
+        fault.start.index for fault in faults(record.history) if fault.start and _loses_unsynced_data(fault)
+    ]
     if not losses:
         return result
-    first = min(losses)
-    anomalies = [
-        _assuming(one, NO_SYNCS) if max(one.op_indexes, default=first) >= first else one
-        for one in result.anomalies
-    ]
+    first_loss = min(losses)
+    anomalies = []
+    for anomaly in result.anomalies:
+        precedes_loss = bool(anomaly.op_indexes) and max(anomaly.op_indexes) < first_loss
+        anomalies.append(anomaly if precedes_loss else _with_hint(anomaly, NO_SYNCS))
     return replace(result, anomalies=anomalies)
 
 
 def _rests_on_undurable_reads(result: Result, record: Record) -> bool:
+    """Return whether the checker passes once reads may see undurable writes, if the user has left that unstated."""
     option = undurable_reads.OPTION
     if option.name in record.options or not undurable_reads.applies_to(result.checker):
         return False
-    [relaxed] = judge([result.checker], replace(record, options={**record.options, option.name: False}), ())
+    relaxed_record = replace(record, options={**record.options, option.name: False})
+    [relaxed] = run_checkers([result.checker], relaxed_record)
     return relaxed.verdict == "valid"
 
 
-def _loses_unsynced(fault: Fault) -> bool:
+def _loses_unsynced_data(fault: Fault) -> bool:
     is_power_loss = POWER_LOSS in (fault.family, fault.detail.get("how"))
     return is_power_loss or (fault.kind in NEED_SYNCS and fault.acted)
 
 
-def _assuming(anomaly: Anomaly, text: str) -> Anomaly:
+def _with_hint(anomaly: Anomaly, text: str) -> Anomaly:
     return replace(anomaly, data={**anomaly.data, ASSUMPTION: text})

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from checkers import check
-from checkers import options as of_checkers
+from checkers import options as checker_options
 from checkers import registry as checkers
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.history import Op
@@ -33,9 +33,9 @@ class Monitors:
     """Checkers that read the trace once, in order, and keep only what they need of it."""
 
     def __init__(self, planned: Plan, options: dict[str, Any]) -> None:
-        found = [checkers.online(name, options) for name in planned.sut.monitors]
-        self.all = [monitor for monitor in found if isinstance(monitor, Stepwise)]
-        self._reading = [monitor for monitor in self.all if monitor.is_traced()]
+        online = [checkers.online(name, options) for name in planned.sut.monitors]
+        self.all = [monitor for monitor in online if isinstance(monitor, Stepwise)]
+        self._trace_readers = [monitor for monitor in self.all if monitor.is_traced()]
         self._filter = ByzantineFilter()
 
     def read(self, events: Sequence[TraceEvent]) -> None:
@@ -45,89 +45,104 @@ class Monitors:
         """
         accepted = self._filter.accepted(events)
         try:
-            for monitor in self._reading:
+            for monitor in self._trace_readers:
                 observe = monitor.observe_trace
                 for event in accepted:
                     observe(event)
-        except Exception as e:
+        except Exception as error:
             what = f"checker {monitor.name}: cannot read the {event.kind!r} event of {event.node}"
-            raise HarnessError(f"{what}: {type(e).__name__}: {one_line(str(e))}") from e
+            raise HarnessError(f"{what}: {type(error).__name__}: {one_line(str(error))}") from error
 
     def counted(self) -> dict[str, Sequence[str]]:
         """Map each monitor's name to the event kinds that it counts, for verifying that it missed no trace event."""
         return {monitor.name: monitor.counted for monitor in self.all}
 
 
-def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) -> list[Result]:
+def run_checkers(names: Sequence[str], record: Record, monitors: Sequence[Stepwise] = ()) -> list[Result]:
     """Run the named checkers on ``record``, and append the results of ``monitors``, which have already consumed
     the trace.
     """
-    watching = {monitor.name for monitor in monitors}
-    distinct = dict.fromkeys(checkers.RELEASED_NAMES.get(name, name) for name in names)
-    found: list[Checker] = [checkers.create(name) for name in distinct if name not in watching]
-    results = [judged(checker.name, partial(_checked, checker, record)) for checker in found]
-    concluded = [judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors]
-    lying = liars(record.history) if monitors else ()
-    ignored = Exemption(len(lying), len({*record.nodes, *lying}), "node trace", "the node was made Byzantine")
-    return results + [with_exemptions(result, ignored) for result in concluded]
+    monitor_names = {monitor.name for monitor in monitors}
+    current_names = dict.fromkeys(checkers.RELEASED_NAMES.get(name, name) for name in names)
+    created: list[Checker] = [checkers.create(name) for name in current_names if name not in monitor_names]
+    results = [result_of(checker.name, partial(_checked, checker, record)) for checker in created]
+    if not monitors:
+        return results
+    byzantine = liars(record.history)
+    all_nodes = {*record.nodes, *byzantine}
+    ignored_traces = Exemption(len(byzantine), len(all_nodes), "node trace", "the node was made Byzantine")
+    for monitor in monitors:
+        result = result_of(monitor.name, partial(_concluded, monitor, record.history))
+        results.append(with_exemptions(result, ignored_traces))
+    return results
 
 
 def with_other_version(
     spec: RunSpec, results: Sequence[Result], input_of: Callable[[str], Record]
 ) -> list[Result]:
-    """Return the ``results``, with the failures that their checkers report in the version ``checks_from``."""
+    """Run each checker that found no failure again as it is in the version ``checks_from``, and adopt its failure."""
+    return [_stricter_result(spec, result, input_of) for result in results]
+
+
+def _stricter_result(spec: RunSpec, own: Result, input_of: Callable[[str], Record]) -> Result:
+    """Return the result of the same checker in the version ``checks_from`` if only that fails, or else ``own``."""
     assert spec.checks_from is not None
-    found = []
-    for own in results:
-        checker = None if own.verdict == "invalid" else checker_at(spec, spec.checks_from, own.checker)
-        other = judged(own.checker, partial(_checked, checker, input_of(own.checker))) if checker else own
-        if other.reason == UNREADABLE != own.reason:
-            raise UsageError(f"checks_from: that version of the checker {own.checker} {other.why}")
-        found.append(other if other.verdict == "invalid" else own)
-    return found
+    if own.verdict == "invalid":
+        return own
+    checker = checker_at(spec, spec.checks_from, own.checker)
+    if not checker:
+        return own
+    other = result_of(own.checker, partial(_checked, checker, input_of(own.checker)))
+    if other.reason == UNREADABLE and own.reason != UNREADABLE:
+        raise UsageError(f"checks_from: that version of the checker {own.checker} {other.why}")
+    return other if other.verdict == "invalid" else own
 
 
 def _checked(checker: Checker, record: Record) -> Result:
+    """Run one checker, and return its result with what the checker declares about its anomalies."""
     return checkers.with_declarations(checked(checker, record), checker, record.options)
 
 
 def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
     """Feed the history to a trace monitor and return its final result."""
     monitor.observe_all(history)
-    return checkers.with_declarations(resolved(monitor.result(), history), monitor, monitor.options)
+    result = resolved(monitor.result(), history)
+    return checkers.with_declarations(result, monitor, monitor.options)
 
 
-def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
+def own_histories(spec: RunSpec, directory: Path) -> list[Result]:
     """Check the extra history files written by client code, each with the checker given in ``spec.histories``."""
-    given = spec.options.get("checker", {})
-    found = []
-    for name, judge in spec.histories.items():
-        path = folder / HISTORIES / name
-        label = f"{Path(judge).stem} of {name}"
+    stated_options = spec.options.get("checker", {})
+    results = []
+    for name, checker in spec.histories.items():
+        path = directory / HISTORIES / name
+        label = f"{Path(checker).stem} of {name}"
         if not path.is_file():
-            found.append(Result("unknown", label, why=f"no client wrote {HISTORIES}/{name}"))
+            results.append(Result("unknown", label, why=f"no client wrote {HISTORIES}/{name}"))
             continue
-        options = {key: value for key, value in given.items() if of_checkers.accepts(judge, key)}
-        result = judged(label, partial(check, path, judge, **options))
+        options = {
+            key: value for key, value in stated_options.items() if checker_options.accepts(checker, key)
+        }
+        result = result_of(label, partial(check, path, checker, **options))
         result.checker = label
         # ``op_indexes`` must refer to the run's main history. These refer to a separate file, so move them to
         # ``data``.
         for anomaly in result.anomalies:
             anomaly.data = {**anomaly.data, "ops": anomaly.op_indexes}
             anomaly.op_indexes = []
-        found.append(result)
-    return found
+        results.append(result)
+    return results
 
 
-def judged(name: str, check: Callable[[], Result]) -> Result:
+def result_of(name: str, check: Callable[[], Result]) -> Result:
     """Call ``check`` and return its result. ValueError gives an ``unknown`` verdict; other exceptions are checker
     bugs.
     """
     try:
         return vacuous(check())
-    except ValueError as e:
+    except ValueError as error:
         return Result(
-            "unknown", name, why=f"could not check this history: {one_line(str(e))}", reason=UNREADABLE
+            "unknown", name, why=f"could not check this history: {one_line(str(error))}", reason=UNREADABLE
         )
-    except Exception as e:
-        raise HarnessError(f"checker {name}: {type(e).__name__}: {one_line(str(e))}") from e
+    except Exception as error:
+        raise HarnessError(f"checker {name}: {type(error).__name__}: {one_line(str(error))}") from error

@@ -1,4 +1,4 @@
-"""Notices when a run of a third-party system had fewer clients at work than it seems, so that no race could show."""
+"""Detects that the clients of a third-party system could not connect or never overlapped, which hides races."""
 
 from __future__ import annotations
 
@@ -20,16 +20,17 @@ from splitbrain_io.client_errors import CANNOT_OPEN
 RELAPSES_MIN = 5
 """Clients keep failing to open if a node alternates this often between that and serving. A restart does so once."""
 LASTING_NS = SECOND // 2
-"""They must also do so for this long, and for half of the time between faults. Clients may collide at the start."""
+"""Failures to open count only if they last this long, because clients may collide briefly at the start."""
 REQUESTS_MIN = 20
-"""with fewer requests, it says nothing that they do not overlap"""
+"""The warning that no requests overlapped needs at least this many requests. Fewer may miss each other by chance."""
 
 
 def with_client_activity(result: Result, history: Sequence[Op], spec: RunSpec) -> Result:
     """Make the result of ``stats`` unknown if clients could not open, or add a warning if they only took turns."""
     if result.checker != Stats.name:
         return result
-    if why := _failed_opens(history):
+    why = _failed_opens(history)
+    if why:
         return replace(result, verdict="unknown", why=why, reason=UNOPENED)
     is_generated = not (spec.operations or spec.drivers)
     if result.verdict == "valid" and is_generated and spec.clients() > 1 and _took_turns(history, spec):
@@ -45,9 +46,14 @@ def _failed_opens(history: Sequence[Op]) -> str:
     if not any(map(_open_error, history)):
         return ""
     for requests in _between_faults(history):
-        failed = [one for one in requests if _open_error(one.completion)]
-        relapses = sum(answered(one) and not answered(following) for one, following in pairwise(requests))
-        if relapses >= RELAPSES_MIN and _span_ns(failed) >= max(LASTING_NS, _span_ns(requests) // 2):
+        failed = [request for request in requests if _open_error(request.completion)]
+        relapses = sum(
+            answered(request) and not answered(following) for request, following in pairwise(requests)
+        )
+        if relapses < RELAPSES_MIN:
+            continue
+        half_of_period_ns = _span_ns(requests) // 2
+        if _span_ns(failed) >= max(LASTING_NS, half_of_period_ns):
             return (
                 f"clients failed to open {len(failed):,} times while {failed[-1].invoke.node} served others: "
                 f"{_open_error(failed[-1].completion)}; lower --concurrency, or declare `open_once` for an embedded "
@@ -58,26 +64,33 @@ def _failed_opens(history: Sequence[Op]) -> str:
 
 def _between_faults(history: Sequence[Op]) -> Iterator[list[Operation]]:
     """Yield the served requests and failed opens of each node, for each period without a fault."""
-    spans = [
+    fault_spans = [
         (fault.since, fault.stop.time if fault.stop else math.inf)
         for fault in faults(history)
         if fault.start is not None and fault.takes
     ]
 
     def period(request: Operation) -> tuple[str, int]:
-        return request.invoke.node or "", sum(end < request.invoke.time for _, end in spans)
+        """Return the request's node, and the number of faults that had ended before it."""
+        faults_ended = sum(end < request.invoke.time for _, end in fault_spans)
+        return request.invoke.node or "", faults_ended
 
-    undisturbed = [
-        one
-        for one in operations(history)
-        if one.completion is not None and (answered(one) or _open_error(one.completion))
-        if not any(start <= one.completion.time and one.invoke.time <= end for start, end in spans)
-    ]
+    undisturbed = []
+    for request in operations(history):
+        completion = request.completion
+        if completion is None or not (answered(request) or _open_error(completion)):
+            continue
+        overlaps_fault = any(
+            start <= completion.time and request.invoke.time <= end for start, end in fault_spans
+        )
+        if not overlaps_fault:
+            undisturbed.append(request)
     for _, requests in groupby(sorted(undisturbed, key=period), period):
         yield list(requests)
 
 
 def _open_error(completion: Op | None) -> str:
+    """Return the client's message if the operation failed because the client could not open, or else ""."""
     match completion:
         case Op(error=[_, str(text)]) if ErrorKind.UNOPENED in classify(text):
             return text.removeprefix(CANNOT_OPEN) or "no message"
@@ -89,10 +102,17 @@ def _span_ns(requests: Sequence[Operation]) -> int:
 
 
 def _took_turns(history: Sequence[Op], spec: RunSpec) -> bool:
-    """Return whether each served request of the main phase ended before the next began. Final reads begin at once."""
+    """Return whether each served request of the main phase ended before the next began.
+
+    The final reads are left out, because they all begin at once.
+    """
     main = operations(history[: phase_position(history, FINAL)])
     limit_ns = spec.time_limit * SECOND
-    served = [one for one in main if answered(one) and one.invoke.time - main[0].invoke.time < limit_ns]
-    return len(served) >= REQUESTS_MIN and all(
-        (one.end or 0) < later.begin for one, later in pairwise(served)
-    )
+    served = [
+        request
+        for request in main
+        if answered(request) and request.invoke.time - main[0].invoke.time < limit_ns
+    ]
+    if len(served) < REQUESTS_MIN:
+        return False
+    return all((request.end or 0) < later.begin for request, later in pairwise(served))

@@ -10,22 +10,23 @@ from harness.storage.redaction import Redactor
 
 NAME = "harness"
 QUOTED_MAX = 200
-"""how many characters of a dropped line are quoted"""
+"""At most this many characters of a dropped line are quoted."""
 
 
 def dropped_output(counts: Mapping[str, int], directory: Path) -> list[Result]:
     """Return a result that quotes a dropped line, if there were any. ``counts`` has their number for each node."""
     if not counts:
         return []
-    node = max(counts, key=counts.__getitem__)
-    log = Path("nodes", node, "garbage.log")
+    noisiest_node = max(counts, key=lambda name: counts[name])
+    log = Path("nodes", noisiest_node, "garbage.log")
     try:
         with (directory / log).open("rb") as file:
             line = file.readline().rstrip(b"\n").decode(errors="replace")
     except OSError:
-        example = f"most came from {node}"
+        example = f"most came from {noisiest_node}"
     else:
-        example = f"{log} begins with {Redactor([directory], public=list(counts)).text(line)[:QUOTED_MAX]!r}"
+        redacted = Redactor([directory], public=list(counts)).text(line)
+        example = f"{log} begins with {redacted[:QUOTED_MAX]!r}"
     what = "a line of a node's output was dropped, because it was not a message that can be delivered"
-    found = Tolerated("dropped-output", sum(counts.values()), what, example=example)
-    return [Result("valid", NAME, tolerated=[found])]
+    remark = Tolerated("dropped-output", sum(counts.values()), what, example=example)
+    return [Result("valid", NAME, tolerated=[remark])]

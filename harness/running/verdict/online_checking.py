@@ -24,7 +24,7 @@ from harness.runtime import Mailbox, Runtime
 from workloads.generators import Context, Gen
 
 BATCH_S = 0.01
-"""The pause between two batches of the background thread. Waking it for each op would slow the clients down."""
+"""The background thread pauses this long between batches. Waking it for each op would slow the clients down."""
 
 
 class Stop(msgspec.Struct, frozen=True):
@@ -43,15 +43,15 @@ def online_checkers(
     (checkers/periodic.py).
     """
     online = registry.online if clock is None else partial(registry.online, clock=clock)
-    found = []
+    created = []
     for name in names:
         try:
-            judge = online(name, options)
+            checker = online(name, options)
         except ValueError:
             continue
-        if judge is not None:
-            found.append(judge)
-    return found
+        if checker is not None:
+            created.append(checker)
+    return created
 
 
 class BackgroundWorker:
@@ -63,7 +63,7 @@ class BackgroundWorker:
         self._work = work
         self._ops: deque[Op] = deque()
         self._error: Exception | None = None
-        self._over = Event()
+        self._closed = Event()
         self._has_work = Event()
         self._thread = Thread(target=self._run, daemon=True, name="splitbrain-judges")
         self._thread.start()
@@ -77,48 +77,58 @@ class BackgroundWorker:
 
     def close(self) -> None:
         """Stop the thread after the current op, discarding any that are still queued."""
-        self._over.set()
+        self._closed.set()
         self._has_work.set()
         self._thread.join()
 
     def _run(self) -> None:
         try:
-            while self._has_work.wait() and not self._over.wait(BATCH_S):
-                self._has_work.clear()
-                while self._ops and not self._over.is_set():
-                    self._work(self._ops.popleft())
-                if self._over.is_set():
+            while True:
+                self._has_work.wait()
+                is_closed = self._closed.wait(BATCH_S)
+                if is_closed:
                     return
-        except Exception as e:  # noqa: BLE001 (it is raised where the ops come from)
-            self._error = e
+                self._has_work.clear()
+                while self._ops and not self._closed.is_set():
+                    self._work(self._ops.popleft())
+                if self._closed.is_set():
+                    return
+        except Exception as error:  # noqa: BLE001 (it is raised where the ops come from)
+            self._error = error
 
 
 class OnlineChecks:
     """An op sink that records each op and then feeds it to online checkers. ``stop`` is set at the first
     violation.
+
+    For a combination of workloads, ``sees`` maps a checker's name to a test of whether an op is meant for it.
     """
 
     def __init__(
         self,
         sink: Sink,
-        judges: Sequence[Online],
+        checkers: Sequence[Online],
         *,
         threaded: bool = False,
         sees: Mapping[str, Callable[[Op], bool]] | None = None,
     ) -> None:
         self._sees = sees or {}
         self._sink = sink
-        self._judges = list(judges)
+        self._checkers = list(checkers)
         self._waiting: list[Mailbox] = []
-        self._seen: Stop | None = None
-        self._worker = BackgroundWorker(self._observe) if judges and threaded else None
+        self._first_violation: Stop | None = None
+        """The thread that checks sets this. ``record`` copies it to ``stop``, in the thread of the run."""
+        self._worker = BackgroundWorker(self._observe) if checkers and threaded else None
         self.stop: Stop | None = None
 
     def record(self, op: Op) -> Op:
         recorded = self._sink.record(op)
-        if self._judges and self.stop is None:
-            (self._worker or self._observe)(recorded)
-            self.stop = self._seen
+        if self._checkers and self.stop is None:
+            if self._worker is None:
+                self._observe(recorded)
+            else:
+                self._worker(recorded)
+            self.stop = self._first_violation
             if self.stop is not None:
                 # Copy the list: a coroutine that is woken may remove its mailbox from the list at once.
                 for mailbox in list(self._waiting):
@@ -131,26 +141,30 @@ class OnlineChecks:
             self._worker.close()
 
     def _observe(self, op: Op) -> None:
-        for judge in list(self._judges):
-            if judge.name in self._sees and not self._sees[judge.name](op):
+        for checker in list(self._checkers):
+            if checker.name in self._sees and not self._sees[checker.name](op):
                 continue
             try:
-                judge.observe(op)
-                violated = judge.violated()
+                checker.observe(op)
+                violated = checker.violated()
             except ValueError:
-                self._judges.remove(judge)
-            except Exception as e:
-                raise HarnessError(f"checker {judge.name}: {type(e).__name__}: {one_line(str(e))}") from e
+                # The checker cannot read this history. The final check reports that.
+                self._checkers.remove(checker)
+            except Exception as error:
+                raise HarnessError(
+                    f"checker {checker.name}: {type(error).__name__}: {one_line(str(error))}"
+                ) from error
             else:
-                if violated and self._seen is None:
-                    self._seen = Stop(op.index, judge.name)
+                if violated and self._first_violation is None:
+                    self._first_violation = Stop(op.index, checker.name)
 
     def over(self) -> bool:
+        """Return whether a violation has been seen, which ends the main phase."""
         return self.stop is not None
 
     async def sleep_until(self, runtime: Runtime, time_ns: int) -> None:
         """Wait until ``time_ns``, or until a violation was seen."""
-        if self._judges:
+        if self._checkers:
             await self.receive(runtime, runtime.mailbox(), time_ns)
         else:
             await runtime.sleep_until(time_ns)
@@ -169,7 +183,9 @@ class OnlineChecks:
         "".
         """
         stop = self.stop
-        if stop is None or any(r.checker == stop.checker and r.verdict == "invalid" for r in results):
+        if stop is None:
+            return ""
+        if any(result.checker == stop.checker and result.verdict == "invalid" for result in results):
             return ""
         return f"{stop.checker} reported a violation at op {stop.op} during the run, but none in the complete history"
 
@@ -183,8 +199,11 @@ class Until(msgspec.Struct, frozen=True):
     def op(self, ctx: Context) -> Any:
         if self.over():
             return None
-        answer = self.gen.op(ctx)
-        return None if answer is None else (answer[0], Until(self.over, answer[1]))
+        emission = self.gen.op(ctx)
+        if emission is None:
+            return None
+        op, rest = emission
+        return op, Until(self.over, rest)
 
     def update(self, ctx: Context, op: Op) -> Gen:
         return Until(self.over, self.gen.update(ctx, op))

@@ -1,4 +1,4 @@
-"""Makes the log lines that the checker ``startup`` quotes beside a verdict fit for summaries that others read."""
+"""Redacts and shortens the log lines that the checker ``startup`` quotes, because summaries are shared."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from checkers.result import Result
 from harness.storage.redaction import Redactor
 
 EXAMPLE_MAX = 300
-"""how many characters of an example are kept"""
+"""A quoted log line is cut to this many characters."""
 
 
 def with_safe_examples(result: Result, directory: Path, nodes: Sequence[str]) -> Result:
@@ -20,5 +20,7 @@ def with_safe_examples(result: Result, directory: Path, nodes: Sequence[str]) ->
     if result.checker != Startup.name or not result.tolerated:
         return result
     redactor = Redactor([directory], public=nodes)
-    safe = [replace(one, example=redactor.text(one.example)[:EXAMPLE_MAX]) for one in result.tolerated]
+    safe = [
+        replace(remark, example=redactor.text(remark.example)[:EXAMPLE_MAX]) for remark in result.tolerated
+    ]
     return replace(result, tolerated=safe)

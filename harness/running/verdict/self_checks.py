@@ -29,12 +29,14 @@ from nemeses.port import ANY, Link, LinkCount, NodeState
 from workloads.port import CallTimeoutError
 
 SIGKILL = -9
+"""A process that was killed by SIGKILL has this exit status."""
 OFFSET_NS_MAX = 1_000_000
+"""A healed clock may seem to be this far off, because reading a real clock takes time."""
 RATE_PPM_MAX = 500
-"""In a live run, the clock of a node without a fault may seem too fast or slow by this much, because reading it takes
-time."""
+"""A healed clock may seem to run this much too fast or too slow, because reading a real clock takes time."""
 
 UNKNOWN_CODES = frozenset({0, 13})
+"""These are Maelstrom's error codes for a timeout and for a crash, which leave a request's outcome unknown."""
 CUSTOM_CODES = 1000
 """Systems define their own error codes from this one on. After such an error, as after one of ``UNKNOWN_CODES``, the
 request may or may not have had an effect."""
@@ -45,8 +47,8 @@ class Attempts:
 
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
-        self._latest: dict[str, int] = {}
-        self._open: set[str] = set()
+        self._latest_msg_id: dict[str, int] = {}
+        self._undecided_clients: set[str] = set()
         self.now = wire.now
 
     async def sleep_until(self, time_ns: int) -> None:
@@ -55,7 +57,9 @@ class Attempts:
     async def call(
         self, client: str, node: str, body: dict[str, Any], msg_id: int, timeout_ns: int
     ) -> dict[str, Any]:
-        return await self._noted(client, msg_id, self._wire.call(client, node, body, msg_id, timeout_ns))
+        return await self._note_outcome(
+            client, msg_id, self._wire.call(client, node, body, msg_id, timeout_ns)
+        )
 
     async def ask_all(
         self,
@@ -67,33 +71,38 @@ class Attempts:
         believe: Believe,
     ) -> dict[str, Any]:
         asked = self._wire.ask_all(client, nodes, body, msg_id, timeout_ns, believe)
-        return await self._noted(client, msg_id, asked)
+        return await self._note_outcome(client, msg_id, asked)
 
-    async def _noted(self, client: str, msg_id: int, call: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+    async def _note_outcome(
+        self, client: str, msg_id: int, call: Awaitable[dict[str, Any]]
+    ) -> dict[str, Any]:
+        """Await a request's reply, and note whether the outcome of the request is now known."""
         client = plain_name(client)
-        if self._latest.get(client) != msg_id:
-            self._latest[client] = msg_id
-            self._open.discard(client)
+        if self._latest_msg_id.get(client) != msg_id:
+            self._latest_msg_id[client] = msg_id
+            self._undecided_clients.discard(client)
         try:
             reply = await call
         except CallTimeoutError:
-            self._open.add(client)
+            self._undecided_clients.add(client)
             raise
         if reply.get("type") != "error":
-            self._open.discard(client)
-        elif (code := reply.get("code")) in UNKNOWN_CODES or type(code) is not int or code >= CUSTOM_CODES:
-            self._open.add(client)
+            self._undecided_clients.discard(client)
+            return reply
+        code = reply.get("code")
+        if code in UNKNOWN_CODES or type(code) is not int or code >= CUSTOM_CODES:
+            self._undecided_clients.add(client)
         return reply
 
     def begin(self, client: str) -> None:
         """Reset the client's state at the start of a new operation."""
-        self._open.discard(client)
+        self._undecided_clients.discard(client)
 
     def undecided(self, client: str) -> bool:
         """Return whether the outcome of the client's latest request is unknown: an attempt at it got no definite
         answer, and no later attempt succeeded.
         """
-        return client in self._open
+        return client in self._undecided_clients
 
 
 class Outcomes:
@@ -145,111 +154,137 @@ def unhealed(
 
     ``before`` and ``after`` are the per-link message counters at the start and the end of the final phase.
     """
-    found = faults(ops)
-    excused = away(found)
-    for link in sorted(after):
-        if not excused.isdisjoint(link) or (excused and link[1] == ANY):
-            continue
-        was = before.get(link, LinkCount())
-        for what, count in (
-            ("refused", after[link].refused - was.refused),
-            ("altered", after[link].altered - was.altered),
-        ):
-            if count:
-                return f"link {link[0]}>{link[1]} {what} {count} frames after the last heal"
-    for node in (n for f in found if f.permanent and LIFE in f.takes for n in f.targets if states[n].up):
-        return f"{node} was running, although a permanent fault should have kept it down"
-    applied = [f for f in found if f.stop is not None]
+    recorded = faults(ops)
+    excused = away(recorded)
+    problem = _faulty_link(before, after, excused)
+    if problem:
+        return problem
+    for fault in recorded:
+        if fault.permanent and LIFE in fault.takes:
+            for node in fault.targets:
+                if states[node].up:
+                    return f"{node} was running, although a permanent fault should have kept it down"
+    ended = [fault for fault in recorded if fault.stop is not None]
     for node in sorted(states.keys() - excused):
-        state = states[node]
-        if state.paused:
-            return f"{node} was still paused after the last heal"
-        if (
-            not state.up
-            and not state.asleep
-            and state.exit_status == SIGKILL
-            and state.incarnation <= _crashed(applied, node)
-        ):
-            return f"{node} was not restarted after the last heal"
-        if state.disk:
-            return f"{node}'s disk was still faulty ({state.disk}) after the last heal"
-        if state.damaged:
-            return f"{node}'s data was still damaged ({state.damaged} bytes) after the last heal"
-        if state.limits:
-            return f"{node} still had resource limits ({state.limits}) after the last heal"
-        if state.lying:
-            return f"{node} was still Byzantine ({state.lying}) after the last heal"
-        asked = [f.detail for f in applied if CLOCK in f.takes and node in f.targets]
-        if asked and abs(state.clock_rate_ppm) > RATE_PPM_MAX:
-            return f"{node}'s clock was still running {state.clock_rate_ppm} ppm fast after the last heal"
-        # Clock drift leaves an offset even after it is healed, so check the offset only if there was no drift.
-        drifted = any(detail.get("rate_ppm") for detail in asked)
-        if asked and not drifted and abs(state.clock_offset_ns) > OFFSET_NS_MAX:
-            return f"{node}'s clock was still {state.clock_offset_ns} ns off after the last heal"
+        problem = _faulty_node(node, states[node], ended) or _faulty_clock(node, states[node], ended)
+        if problem:
+            return problem
     return ""
 
 
-def _crashed(applied: Sequence[Fault], node: str) -> int:
+def _faulty_link(
+    before: Mapping[Link, LinkCount], after: Mapping[Link, LinkCount], excused: frozenset[str]
+) -> str:
+    """Describe a link that refused or altered frames in the final phase, unless it may lead to an excused node."""
+    for link in sorted(after):
+        source, destination = link
+        if source in excused or destination in excused or (excused and destination == ANY):
+            continue
+        earlier = before.get(link, LinkCount())
+        refused = after[link].refused - earlier.refused
+        if refused:
+            return f"link {source}>{destination} refused {refused} frames after the last heal"
+        altered = after[link].altered - earlier.altered
+        if altered:
+            return f"link {source}>{destination} altered {altered} frames after the last heal"
+    return ""
+
+
+def _faulty_node(node: str, state: NodeState, ended: Sequence[Fault]) -> str:
+    """Describe a fault that is still in effect on the node's process or disk, or return ""."""
+    if state.paused:
+        return f"{node} was still paused after the last heal"
+    is_killed = not state.up and not state.asleep and state.exit_status == SIGKILL
+    if is_killed and state.incarnation <= _last_incarnation(ended, node):
+        return f"{node} was not restarted after the last heal"
+    if state.disk:
+        return f"{node}'s disk was still faulty ({state.disk}) after the last heal"
+    if state.damaged:
+        return f"{node}'s data was still damaged ({state.damaged} bytes) after the last heal"
+    if state.limits:
+        return f"{node} still had resource limits ({state.limits}) after the last heal"
+    if state.lying:
+        return f"{node} was still Byzantine ({state.lying}) after the last heal"
+    return ""
+
+
+def _faulty_clock(node: str, state: NodeState, ended: Sequence[Fault]) -> str:
+    """Describe a clock fault that is still in effect on the node, or return ""."""
+    clock_faults = [fault for fault in ended if CLOCK in fault.takes and node in fault.targets]
+    if not clock_faults:
+        return ""
+    if abs(state.clock_rate_ppm) > RATE_PPM_MAX:
+        return f"{node}'s clock was still running {state.clock_rate_ppm} ppm fast after the last heal"
+    # Clock drift leaves an offset even after it is healed, so check the offset only if there was no drift.
+    drifted = any(fault.detail.get("rate_ppm") for fault in clock_faults)
+    if not drifted and abs(state.clock_offset_ns) > OFFSET_NS_MAX:
+        return f"{node}'s clock was still {state.clock_offset_ns} ns off after the last heal"
+    return ""
+
+
+def _last_incarnation(ended: Sequence[Fault], node: str) -> int:
     """Return the highest incarnation (process start count) of ``node`` observed during these faults, or 0."""
-    seen = [
-        state.get("incarnation_after", 0)
-        for fault in applied
-        for name, state in fault.evidence.get("nodes", {}).items()
-        if name == node and isinstance(state, dict) and state.get("was_up", True)
-    ]
-    return max(seen, default=0)
+    incarnations = []
+    for fault in ended:
+        observed = fault.evidence.get("nodes", {}).get(node)
+        if isinstance(observed, dict) and observed.get("was_up", True):
+            incarnations.append(observed.get("incarnation_after", 0))
+    return max(incarnations, default=0)
 
 
 def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
     """Return an error message if a checker's count of examined operations does not match the history, else ""."""
-    found = operations(ops)
+    paired = operations(ops)
     for result in results:
-        if result.checker not in EXPECTED or (result.verdict == "unknown" and not result.coverage):
-            continue  # no expected counts for this checker, or it did not run
-        expected = EXPECTED[result.checker](found, result)
+        did_not_run = result.verdict == "unknown" and not result.coverage
+        if did_not_run or result.checker not in EXPECTED:
+            continue
+        expected = EXPECTED[result.checker](paired, result)
         for name, count in expected.items():
             if result.coverage.get(name) != count:
                 return f"{result.checker} checked {result.coverage.get(name)} of {count} {name}"
     return ""
 
 
-def _linearizability(found: Sequence[Operation], result: Result) -> dict[str, int]:
+def _linearizability(paired: Sequence[Operation], result: Result) -> dict[str, int]:
     """Count the keys and operations that the linearizability checker should examine. It skips unanswered reads."""
     model = MODELS.get(str(result.coverage.get("model")))
     reads = model.reads if model is not None else frozenset()
-    seen = [o for o in found if o.type != "info" or o.invoke.f not in reads]
-    counts = {"operations": "ok", "crashed": "info", "failed": "fail"}
+    seen = [operation for operation in paired if operation.type != "info" or operation.invoke.f not in reads]
     return {
-        "keys": len({freeze(o.invoke.key) for o in seen}),
-        **{name: sum(o.type == kind for o in seen) for name, kind in counts.items()},
+        "keys": len({freeze(operation.invoke.key) for operation in seen}),
+        "operations": sum(operation.type == "ok" for operation in seen),
+        "crashed": sum(operation.type == "info" for operation in seen),
+        "failed": sum(operation.type == "fail" for operation in seen),
     }
 
 
-def _all(found: Sequence[Operation], result: Result) -> dict[str, int]:
+def _all_operations(paired: Sequence[Operation], result: Result) -> dict[str, int]:
     del result
-    return {"operations": len(found)}
+    return {"operations": len(paired)}
 
 
-def _ok(found: Sequence[Operation], result: Result) -> dict[str, int]:
+def _ok_operations(paired: Sequence[Operation], result: Result) -> dict[str, int]:
     del result
-    return {"operations": sum(o.type == "ok" for o in found)}
+    return {"operations": sum(operation.type == "ok" for operation in paired)}
 
 
 EXPECTED = {
     "linearizability": _linearizability,
-    "stats": _all,
-    "availability": _all,
-    "progress": _all,
-    "echo": _ok,
-    "unique-ids": _ok,
+    "stats": _all_operations,
+    "availability": _all_operations,
+    "progress": _all_operations,
+    "echo": _ok_operations,
+    "unique-ids": _ok_operations,
 }
-"""checker -> the function that counts, from the history, what the checker must have looked at"""
+"""For each of these checkers, a function counts in the history what the checker must have examined."""
 
 
 def vacuous(result: Result) -> Result:
     """Downgrade a ``valid`` result to ``unknown`` if the checker examined no operations or events."""
     counts = [result.coverage[name] for name in ("operations", "events", "ops") if name in result.coverage]
-    if result.verdict != "valid" or not counts or any(counts):
+    examined_nothing = bool(counts) and not any(counts)
+    if result.verdict != "valid" or not examined_nothing:
         return result
     return Result("unknown", result.checker, why="nothing was checked", coverage=result.coverage)
 

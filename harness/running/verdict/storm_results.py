@@ -18,23 +18,27 @@ def storm_results(results: Sequence[Result], record: Record) -> list[Result]:
     A result that reports the storm is put first. Anomalies after the start of the storm are dropped as side effects.
     """
     storm = next(event for event in record.trace if event.kind == Storm.name)
-    kept = [
-        msgspec.structs.replace(result, anomalies=before) if before else _undecided(result)
-        for result in results
-        for before in [[a for a in result.anomalies if _is_before(a, storm, record.history)]]
-    ]
+    kept = []
+    for result in results:
+        earlier = [anomaly for anomaly in result.anomalies if _is_before(anomaly, storm, record.history)]
+        if earlier:
+            kept.append(msgspec.structs.replace(result, anomalies=earlier))
+        else:
+            kept.append(_undecided(result))
     return [Storm().check(record), *kept]
 
 
 def _is_before(anomaly: Anomaly, storm: TraceEvent, history: Sequence[Op]) -> bool:
-    times = [history[i].time for i in anomaly.op_indexes]
-    events = anomaly.trace_indexes
-    return (
-        bool(times or events) and all(t <= storm.time for t in times) and all(i < storm.index for i in events)
-    )
+    """Return whether the anomaly cites operations or trace events, and none of them came after the storm began."""
+    if not anomaly.op_indexes and not anomaly.trace_indexes:
+        return False
+    ops_are_before = all(history[index].time <= storm.time for index in anomaly.op_indexes)
+    events_are_before = all(index < storm.index for index in anomaly.trace_indexes)
+    return ops_are_before and events_are_before
 
 
 def _undecided(result: Result) -> Result:
+    """Turn a failure that the storm may have caused into an unknown result. Leave other results alone."""
     if result.verdict != "invalid":
         return result
     return Result(

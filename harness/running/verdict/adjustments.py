@@ -1,0 +1,141 @@
+"""Adjusts the checkers' results with what only the harness knows about a run. ``ADJUSTMENTS`` gives the order."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from checkers.history import Op
+from checkers.record import Record
+from checkers.result import Result
+from checkers.runs import antithesis
+from harness.planning.plan import Plan
+from harness.planning.promises import with_assumptions
+from harness.running.verdict.assumptions import with_durability_assumptions
+from harness.running.verdict.checking import own_histories, with_other_version
+from harness.running.verdict.client_activity import with_client_activity
+from harness.running.verdict.client_mistakes import with_type_hint
+from harness.running.verdict.dropped_output import dropped_output
+from harness.running.verdict.quoted_logs import with_safe_examples
+from harness.running.verdict.rejected_cas import with_rejected_cas
+from harness.running.verdict.storm_results import storm_results
+from harness.running.verdict.unused_versions import unused_versions
+
+
+class CheckedRun(NamedTuple):
+    """What the adjustments know about a run whose checkers have finished."""
+
+    planned: Plan
+    ops: Sequence[Op]
+    """This is the whole history, as it was recorded."""
+    record: Record
+    """This is the input of the checkers that are not limited to one part of a combined workload."""
+    input_of: Callable[[str], Record]
+    """Given the name of a checker, this returns that checker's input."""
+    checker_names: Sequence[str]
+    checker_options: Mapping[str, Any]
+    directory: Path | None
+    """The run's files are here. It is None for a simulated run that writes no files."""
+    world: Mapping[str, Any]
+    """The environment returned these counters when the run ended."""
+    why_cut_short: str
+    """If an error in user code ended the run early, this says so. Otherwise it is empty."""
+    had_storm: bool
+    """This is true if the simulator aborted the run because of a message storm."""
+
+
+def _adopt_failures_of_other_version(results: list[Result], run: CheckedRun) -> list[Result]:
+    if run.planned.spec.checks_from is None:
+        return results
+    return with_other_version(run.planned.spec, results, run.input_of)
+
+
+def _flag_inactive_clients(results: list[Result], run: CheckedRun) -> list[Result]:
+    if not run.planned.sut.is_probed:
+        return results
+    return [with_client_activity(result, run.ops, run.planned.spec) for result in results]
+
+
+def _hint_at_durability(results: list[Result], run: CheckedRun) -> list[Result]:
+    if not run.planned.sut.is_probed:
+        return results
+    return [with_durability_assumptions(result, run.input_of(result.checker)) for result in results]
+
+
+def _hint_at_wrong_types(results: list[Result], run: CheckedRun) -> list[Result]:
+    if not run.planned.sut.is_probed:
+        return results
+    return [with_type_hint(result, run.ops) for result in results]
+
+
+def _mention_rejected_cas(results: list[Result], run: CheckedRun) -> list[Result]:
+    if run.directory is None:
+        return results
+    return [with_rejected_cas(result, run.input_of(result.checker)) for result in results]
+
+
+def _redact_quoted_logs(results: list[Result], run: CheckedRun) -> list[Result]:
+    if run.directory is None:
+        return results
+    return [with_safe_examples(result, run.directory, run.record.nodes) for result in results]
+
+
+def _append_results_from_outside_the_history(results: list[Result], run: CheckedRun) -> list[Result]:
+    if run.directory is None:
+        return results
+    return [
+        *results,
+        *own_histories(run.planned.spec, run.directory),
+        *antithesis.check_run(run.directory),
+        *unused_versions(run.world.get("unused_versions", ())),
+        *dropped_output(run.world.get("garbage", {}), run.directory),
+    ]
+
+
+def _hint_at_assumed_promises(results: list[Result], run: CheckedRun) -> list[Result]:
+    return with_assumptions(results, run.checker_options.get("assumed", ()), run.checker_names)
+
+
+def _prepend_early_end(results: list[Result], run: CheckedRun) -> list[Result]:
+    if not run.why_cut_short:
+        return results
+    return [Result("unknown", "run", why=run.why_cut_short), *results]
+
+
+def _drop_effects_of_storm(results: list[Result], run: CheckedRun) -> list[Result]:
+    if not run.had_storm:
+        return results
+    return storm_results(results, run.record)
+
+
+ADJUSTMENTS = (
+    # This replaces whole results. It comes first, so that it discards nothing that another step has added, and so
+    # that the failures which it adopts get the hints below.
+    _adopt_failures_of_other_version,
+    # This changes only the result of the checker ``stats``.
+    _flag_inactive_clients,
+    # An anomaly has room for one hint, and each of these two overwrites it. A wrong type is seen in the history,
+    # whereas the hint about durability is a guess, so the hint about types comes second.
+    _hint_at_durability,
+    _hint_at_wrong_types,
+    # Each of these two changes the remarks of a different checker, so their order does not matter.
+    _mention_rejected_cas,
+    _redact_quoted_logs,
+    # The steps above interpret results by the run's own history, which these results are not about.
+    _append_results_from_outside_the_history,
+    # This is the most general hint, and an anomaly gets it only if it has none yet.
+    _hint_at_assumed_promises,
+    # These two put their result in front, where it is read first. The storm comes last, because it drops anomalies
+    # from all other results, including the appended ones.
+    _prepend_early_end,
+    _drop_effects_of_storm,
+)
+"""The adjustments are applied in this order. Each gets the results of the one before it."""
+
+
+def adjust(results: list[Result], run: CheckedRun) -> list[Result]:
+    """Return the checkers' results after all ``ADJUSTMENTS``."""
+    for adjustment in ADJUSTMENTS:
+        results = adjustment(results, run)
+    return results
