@@ -1,20 +1,24 @@
 """Executes a campaign's runs, evaluates its pass criteria, and writes its result files.
 
-``runs.jsonl`` is an append-only journal: a header, then one line per finished run. The other files are derived
-from it, so an interrupted campaign can be resumed.
+Each finished run is appended to a journal (``results/journal.py``). The other files are derived from the journal, so
+an interrupted campaign can be resumed.
+
+A run's number tells its kind. Planned runs count upwards from 0, baseline runs downwards from -1, and the reruns of
+known failures downwards from ``FIRST``.
 """
 
 from __future__ import annotations
 
 import shutil
-from collections import Counter, deque
-from collections.abc import Iterable, Sequence
-from contextlib import nullcontext, suppress
+from collections import deque
+from collections.abc import Sequence
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.campaigns.calibration.recovery_time import Recoveries
 from harness.campaigns.criteria.conclusion import StoredGate
@@ -22,7 +26,10 @@ from harness.campaigns.criteria.expected_bugs import hunts
 from harness.campaigns.criteria.pass_criteria import Judgement, judge
 from harness.campaigns.defining.campaign import CLUSTERS_MAX, Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.defining.matrix_labels import program_names
+from harness.campaigns.executing import doubtful_runs
 from harness.campaigns.executing.cluster_concurrency import SideBySide, is_doubtful, most_clusters, saturates
+from harness.campaigns.executing.doubtful_runs import DoubtfulRun
+from harness.campaigns.executing.failed_starts import FailedStarts
 from harness.campaigns.executing.jobs import (
     Batch,
     Job,
@@ -33,7 +40,9 @@ from harness.campaigns.executing.jobs import (
     blank,
     heartbeat,
     results,
+    system_name,
 )
+from harness.campaigns.executing.run_queues import RunQueue, split_into_queues
 from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.campaigns.executing.work_source import Summary, WorkSource
 from harness.campaigns.executing.worker_pool import LocalPool
@@ -42,102 +51,68 @@ from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
 from harness.campaigns.results import caveats
-from harness.campaigns.results.journal_entry import Entry, Figures, figures
+from harness.campaigns.results.journal import (
+    JOURNAL_FILE,
+    TREND_FILE,
+    Header,
+    append_line,
+    read_journal,
+    read_trend,
+    remove_incomplete_line,
+)
+from harness.campaigns.results.journal_entry import Entry, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.tested_code import CodeRecord
 from harness.errors import HarnessError
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
-from harness.shrinking.search import as_played
 from harness.storage import logs, node_data
 from harness.storage.json_file import read_json
 from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
-from nemeses.crash_points import SWEEPS
 
-JOURNAL_FILE = "runs.jsonl"
-TREND_FILE = "trend.jsonl"
+__all__ = [
+    "BASELINE",
+    "JOURNAL_FILE",
+    "TREND_FILE",
+    "CampaignRunner",
+    "Conductor",
+    "Header",
+    "Progress",
+    "read_journal",
+    "read_state",
+    "read_trend",
+]
+
 BASELINE = "baseline"
-STARVED = "-starved"
-"""ends the folder's name of a run whose timing anomaly had to be confirmed"""
+"""Baseline runs have this group, and are stored in a directory of this name."""
+RUNS_PER_SAVE_STEP = 50
+"""``campaign.json`` is rewritten after every run at first. The interval grows by one run for every this many runs."""
 
 
 class Progress(Protocol):
-    def begin(self, name: str, total: int, done: Sequence[Entry]) -> None: ...
+    """Shows how a campaign advances. A run is identified by its directory, relative to the campaign's."""
+
+    def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
+        """Report that a campaign of ``total`` runs begins. If it is resumed, some are already ``done``."""
+
     def started(self, folder: str) -> None:
-        """Report that a run has started. ``folder`` is its path relative to the campaign folder."""
+        """Report that a run has started."""
 
     def waiting(self) -> None:
-        """Note that no run has ended for a while."""
+        """Report that no run has ended for a while."""
 
     def note(self, text: str, ended: str = "") -> None:
-        """Show a line. ``ended`` is the folder of a run that has ended without counting."""
+        """Show ``text`` unless it is empty. ``ended`` names a run that has ended without a journal entry."""
 
-    def finished(self, entry: Entry, remaining: int) -> None: ...
-    def end(self) -> None: ...
+    def finished(self, entry: Entry, remaining: int) -> None:
+        """Report that a run has been added to the journal."""
 
-
-class Header(msgspec.Struct):
-    """The first line of the journal. ``digest`` is the hash of the campaign's plan."""
-
-    name: str
-    digest: str
-    started: str
-    format: Literal[1] = 1
-
-
-class _Lane:
-    """A queue of runs. An ``exclusive`` one hunts one expected bug, a run at a time, and ends when it is caught."""
-
-    def __init__(self, *, live: bool, exclusive: bool) -> None:
-        self.waiting: deque[Planned] = deque()
-        self.live = live
-        self.exclusive = exclusive
-        self.busy = 0
-        self.made: list[Entry] = []
-
-    @property
-    def is_ready(self) -> bool:
-        return bool(self.waiting) and not (self.exclusive and self.busy)
-
-    def take(self) -> Planned | None:
-        if not self.is_ready:
-            return None
-        self.busy += 1
-        return self.waiting.popleft()
-
-    def back(self, entry: Entry) -> None:
-        self.busy -= 1
-        if not self.exclusive:
-            return
-        self.made.append(entry)
-        if all(hunt.caught for hunt in hunts(self.made)):
-            self.waiting.clear()
-
-
-def _lanes(planned: Iterable[Planned]) -> list[_Lane]:
-    """Split the runs into ordered queues: one per expected failure, one for simulated runs, one for the rest."""
-    lanes: dict[tuple[bool, int], _Lane] = {}
-    for run in planned:
-        new = _Lane(live=not run.spec.simulated, exclusive=run.expect == "invalid")
-        lane = lanes.setdefault((new.live, run.cell if new.exclusive else 0), new)
-        lane.waiting.append(run)
-    if (real := lanes.get((True, 0))) is not None:
-        real.waiting = deque(_interleaved(real.waiting))
-    return list(lanes.values())
-
-
-def _interleaved(runs: Iterable[Planned]) -> list[Planned]:
-    """Let the cells take turns, so that a change in the machine's load affects them alike. Baselines stay first."""
-    seen: Counter[int] = Counter()
-    turns = []
-    for run in runs:
-        seen[run.cell] += run.number >= 0
-        turns.append((seen[run.cell] if run.number >= 0 else 0, run))
-    return [run for _, run in sorted(turns, key=lambda turn: turn[0])]
+    def end(self) -> None:
+        """Report that no further run will start."""
 
 
 class CampaignRunner:
-    """Executes a campaign's planned runs, then those of ``work``. When resuming, it skips those that finished."""
+    """Executes a campaign's planned runs, and then those that ``work`` generates. Call ``open``, then ``run``."""
 
     def __init__(
         self,
@@ -149,78 +124,96 @@ class CampaignRunner:
         known: Sequence[KnownFailure] = (),
         work: WorkSource | None = None,
     ) -> None:
-        """Prepare the run queues. ``known`` lists failures from earlier campaigns, which are retried first."""
+        """Prepare the run queues.
+
+        ``source`` names the campaign file. ``known`` lists failures from earlier campaigns, which are rerun first.
+        Only a hunt passes ``work``.
+        """
         self.campaign = campaign
         self.planned = planned
         self.source = source
         self.store = store
         self.progress = progress
-        self._work = work or WorkSource()
         self.digest = digest(planned)
+        self._known = known
+        self._work = WorkSource() if work is None else work
+        self._is_resumable = work is None
+        self._programs = program_names(run.spec.bin for run in planned if run.spec.bin)
+        self._is_partial = _omits_groups(campaign, planned)
+        self._recoveries = Recoveries()
+
+        # ``open`` sets these.
         self.folder = Path()
         self.started = ""
         self.resumed = False
-        self._is_resumable = work is None
-        self._code = CodeRecord(self.folder)
+        self._tested_code = CodeRecord(self.folder)
+
         self.state: State
+        """This is what was last written to ``campaign.json``."""
         self.entries: dict[int, Entry] = {}
-        self.baseline_runs = [
-            Planned(-n, 0, BASELINE, "valid", spec) for n, spec in enumerate(baselines(planned), 1)
-        ]
-        if not campaign.baseline:
-            self.baseline_runs = []
-        self._known = known
-        self._programs = program_names(run.spec.bin for run in planned if run.spec.bin)
-        self._is_partial = len({run.group for run in planned}) < len(
-            {group.name for group in campaign.runs or ()}
-        )
-        self._recoveries = Recoveries()
-        self._lanes = _lanes([*tries(known), *self.baseline_runs, *planned])
-        self._lane_by_number = {run.number: lane for lane in self._lanes for run in lane.waiting}
+        """The finished runs are kept here by their numbers."""
+        self.baseline_runs = _plan_baselines(planned) if campaign.baseline else []
+        self._queues = split_into_queues([*tries(known), *self.baseline_runs, *planned])
+        self._queue_by_number = {run.number: queue for queue in self._queues for run in queue.waiting}
+
+        # The rest concerns only runs on real clusters.
         self.clusters = self._work.clusters or SideBySide(campaign.clusters)
         self.machine = SharedMachine()
-        """is replaced by one whose other users take some of these clusters"""
-        self._restarts: deque[Planned] = deque()
-        """runs whose cluster failed to start alongside others, waiting for a retry"""
-        self._in_workers = 0
-        self._is_remote = False
-        """whether the latest run on a real cluster could go to another machine"""
-        self._beside: dict[str, Job] = {}
-        """by their names, the runs on real clusters that are under way in workers"""
-        self._failed_starts: Counter[int] = Counter()
-        self._has_retried_sharing = False
-        self._doubtful: dict[int, tuple[Job, Entry]] = {}
-        """by their numbers, the runs whose timing anomalies wait for confirmation"""
-        self._repeated_signatures: set[str] = set()
+        """A caller that runs clusters of its own at the same time replaces this with the machine that it shares."""
+        self._failed_starts = FailedStarts(self.clusters)
+        self._busy_workers = 0
+        self._runs_in_workers: dict[str, Job] = {}
+        """The runs that workers are executing are kept here by the names of their jobs."""
+        self._last_run_was_remote = False
+        self._doubtful: dict[int, DoubtfulRun] = {}
+        """The runs whose failures wait for confirmation are kept here by their numbers."""
+        self._rerun_signatures: set[str] = set()
+        """A hunt has already paused to confirm a failure with each of these signatures."""
+
+    # Opening the campaign's directory
 
     def open(self, *, resume: bool) -> bool:
-        """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened.
+        """Create the campaign's directory or, with ``resume``, reopen the newest unfinished one of this plan.
 
-        Raises UsageError if the code that its runs tested has changed.
+        Return whether one was reopened. Raises UsageError if the code that its runs tested has changed.
         """
-        for folder in self.store.campaigns(self.campaign.name) if resume else ():
-            header, entries = read_journal(folder)
-            state = read_state(folder)
-            if header and header.digest == self.digest and state and state.state == "running":
-                self.folder, self.started, self.resumed = folder, header.started, True
-                self.entries = {e.number: e for e in entries if _is_kept_on_resume(e)}
-                self._code = CodeRecord(folder)
-                self._code.resume(folder / e.folder for e in self.entries.values())
-                _cut_to_lines(folder / JOURNAL_FILE)
-                break
-        else:
-            self.folder = self.store.new(self.campaign.name, self._seeds()[0])
-            self._code = CodeRecord(self.folder)
-            self.started = utc_now()
-            header = Header(self.campaign.name, self.digest, self.started)
-            (self.folder / JOURNAL_FILE).write_bytes(msgspec.json.encode(header) + b"\n")
-        for lane in self._lanes:
-            lane.waiting = deque(r for r in lane.waiting if r.number not in self.entries)
-        for entry in self.entries.values():
-            lane = self._lane_by_number[entry.number]
-            lane.busy += 1
-            lane.back(entry)
+        if resume:
+            self._reopen_unfinished()
+        if not self.resumed:
+            self._create_directory()
         return self.resumed
+
+    def _create_directory(self) -> None:
+        self.folder = self.store.new(self.campaign.name, self._seeds()[0])
+        self._tested_code = CodeRecord(self.folder)
+        self.started = utc_now()
+        append_line(self.folder / JOURNAL_FILE, Header(self.campaign.name, self.digest, self.started))
+
+    def _reopen_unfinished(self) -> None:
+        for directory in self.store.campaigns(self.campaign.name):
+            header, entries = read_journal(directory)
+            state = read_state(directory)
+            if header is None or state is None:
+                continue
+            if header.digest == self.digest and state.state == "running":
+                self._reopen(directory, header, entries)
+                return
+
+    def _reopen(self, directory: Path, header: Header, entries: Sequence[Entry]) -> None:
+        """Continue the journal in ``directory``, and take its finished runs out of the queues."""
+        self.folder = directory
+        self.started = header.started
+        self.resumed = True
+        self.entries = {entry.number: entry for entry in entries if _is_kept_on_resume(entry)}
+        self._tested_code = CodeRecord(directory)
+        self._tested_code.resume(directory / entry.folder for entry in self.entries.values())
+        remove_incomplete_line(directory / JOURNAL_FILE)
+        for queue in self._queues:
+            queue.waiting = deque(run for run in queue.waiting if run.number not in self.entries)
+        for entry in self.entries.values():
+            self._queue_by_number[entry.number].add_result(entry)
+
+    # Executing the runs
 
     def run(self, jobs: int | WorkerPool) -> Judgement:
         """Execute the remaining runs and evaluate the pass criteria.
@@ -229,421 +222,427 @@ class CampaignRunner:
         as many at once as ``clusters`` allows.
         """
         self._work.start(self.folder)
-        self._write("running")
-        self.progress.begin(
-            self.campaign.name, self._remaining() + len(self.entries), [*self.entries.values()]
-        )
+        self._write_results("running")
+        done = list(self.entries.values())
+        self.progress.begin(self.campaign.name, self._remaining() + len(done), done)
         interrupted = True
         try:
-            remote = None if isinstance(jobs, int) else jobs
-            self._code.has_remote_runs = remote is not None
-            with remote or nullcontext():
-                if isinstance(jobs, int) and (at_once := min(jobs, self.simulated())) > 1:
-                    with LocalPool(at_once) as pool:
-                        self._run_simulated(pool)
-                elif remote is not None and self.simulated():
-                    self._run_simulated(remote)
-                with LocalPool(CLUSTERS_MAX) as pool:
-                    self._run_rest(pool, remote)
-            for job in self._beside.values():  # the pools have stopped them
-                shutil.rmtree(job.folder, ignore_errors=True)
-                self._forget(job, "")
+            self._execute_all(jobs)
             interrupted = False
         finally:
-            for job, entry in tuple(self._doubtful.values()):
-                self._unconfirmed(job, entry)
+            for doubtful in list(self._doubtful.values()):
+                self._record_unconfirmed(doubtful)
             self.progress.end()
-            self._write("running", interrupted=interrupted)
+            self._write_results("running", interrupted=interrupted)
         return self.finish()
 
     def finish(self) -> Judgement:
         """Evaluate the runs that have ended, and write the result files."""
-        return self._write("finished")
+        return self._write_results("finished")
 
-    def _run_simulated(self, place: WorkerPool) -> None:
-        for job, result in results(place, lambda: self._next(live=False), self.progress.waiting):
-            self._finished(job, result)
+    def _execute_all(self, jobs: int | WorkerPool) -> None:
+        remote = None if isinstance(jobs, int) else jobs
+        self._tested_code.has_remote_runs = remote is not None
+        with nullcontext() if remote is None else remote:
+            self._execute_simulated(jobs)
+            with LocalPool(CLUSTERS_MAX) as local:
+                self._execute_rest(local, remote)
+        # A hunt may end while workers are busy. Closing the pools has stopped those runs.
+        for job in self._runs_in_workers.values():
+            self._discard(job)
 
-    def _run_rest(self, local: WorkerPool, remote: WorkerPool | None) -> None:
+    def _execute_simulated(self, jobs: int | WorkerPool) -> None:
+        """Execute the simulated jobs in workers. If one worker would do, leave them to ``_execute_rest``."""
+        if isinstance(jobs, int):
+            workers = min(jobs, self._simulated_jobs_left())
+            if workers > 1:
+                with LocalPool(workers) as pool:
+                    self._execute_simulated_in(pool)
+        elif self._simulated_jobs_left():
+            self._execute_simulated_in(jobs)
+
+    def _execute_simulated_in(self, pool: WorkerPool) -> None:
+        next_job = partial(self._next_job, simulated_only=True)
+        for job, result in results(pool, next_job, self.progress.waiting):
+            self._accept_result(job, result)
+
+    def _execute_rest(self, local: WorkerPool, remote: WorkerPool | None) -> None:
         """Execute runs side by side in workers for as long as possible, then one alone in this process, and so on."""
-        place = local if remote is None else Nearest(remote, local)
-        machine, source = self.machine, partial(self._next_admitted, remote)
+        pool = local if remote is None else Nearest(remote, local)
+        machine = self.machine
+        next_job = partial(self._next_job_if_admitted, remote)
         while True:
-            for job, result in results(place, source, self.progress.waiting, machine):
-                self._in_workers -= 1
-                self._ended(job, result)
+            for job, result in results(pool, next_job, self.progress.waiting, machine):
+                self._busy_workers -= 1
+                self._review_result(job, result)
                 if self._work.is_over():
                     return
             with machine.alone():
-                if machine.is_closed or (alone := self._next_alone()) is None:
+                if machine.is_closed:
+                    return
+                lone_job = self._next_job_to_run_alone()
+                if lone_job is None:
                     return
                 with heartbeat(self.progress.waiting), cut_off_when(lambda: machine.is_closed):
-                    outcome = attempt(alone)
-            self._ended(alone, outcome)
+                    result = attempt(lone_job)
+            self._review_result(lone_job, result)
 
-    def _next_admitted(self, remote: WorkerPool | None) -> Job | Batch | None:
+    # Choosing the next job
+
+    def _next_job(self, *, simulated_only: bool) -> Job | Batch | None:
+        """Return a job for the next run in the queues, or else the next job of the work source."""
+        for queue in self._queues:
+            is_eligible = queue.is_simulated or not simulated_only
+            if is_eligible and queue.is_ready:
+                return self._start_job(queue.take())
+        return self._next_generated_job()
+
+    def _next_generated_job(self) -> Job | Batch | None:
+        work = self._work.next(self._doubtful.values())
+        return self._start_job(work) if isinstance(work, Planned) else work
+
+    def _next_job_if_admitted(self, remote: WorkerPool | None) -> Job | Batch | None:
         """Return the next job for a worker, if the machine's other users leave room for it."""
         limit = self.clusters.limit
-        if remote is not None and self._is_remote:  # a run that waits in a queue there would end too late
+        if remote is not None and self._last_run_was_remote:
+            # A run that had to wait in the remote pool's queue would end too late.
             limit = min(limit, remote.capacity())
-        is_admitted = self.machine.admit(self._in_workers, limit)
-        job = self._next_beside(remote) if is_admitted else None
-        self._in_workers += job is not None
-        self.machine.count(self._in_workers)
+        is_admitted = self.machine.admit(self._busy_workers, limit)
+        job = self._next_job_for_worker(remote) if is_admitted else None
+        if job is not None:
+            self._busy_workers += 1
+        self.machine.count(self._busy_workers)
         return job
 
-    def _next_beside(self, remote: WorkerPool | None) -> Job | Batch | None:
+    def _next_job_for_worker(self, remote: WorkerPool | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
-        lane = next((lane for lane in self._lanes if lane.live and lane.is_ready), None)
-        spec = (
-            self._restarts[0].spec
-            if self._restarts
-            else lane.waiting[0].spec
-            if lane
-            else self._work.real_base
-        )
-        if spec is None or spec.env == "ssh" or self._urgent() is not None:
+        spec = self._peek_real_spec()
+        if spec is None or spec.env == "ssh":
             return None
-        machines = 0 if remote is None else remote.machines_for(spec)
-        self.clusters.machines, self._is_remote = max(1, machines), machines > 0
-        most = most_clusters(spec)
-        if not self.clusters.has_room(most) or (min(self.clusters.limit, most) == 1 and not machines):
+        if self._urgent_doubtful_run() is not None:
             return None
-        if self._restarts and self._failed_starts[self._restarts[0].number] > 1:
+        remote_machines = 0 if remote is None else remote.machines_for(spec)
+        self.clusters.machines = max(1, remote_machines)
+        self._last_run_was_remote = remote_machines > 0
+        if not self._can_start_in_worker(spec, is_remote=remote_machines > 0):
             return None
-        if self.clusters.is_busy and self._recoveries.must_measure(spec):
-            return None  # the measurement is a run in this process, and should be undisturbed
-        run = self._restarts.popleft() if self._restarts else lane.take() if lane else self._another()
-        job = self._job(run) if isinstance(run, Planned) else run
-        if job is None:
-            return None
-        delay_s = self.clusters.begin(job.name, is_saturating=isinstance(job, Job) and saturates(job.spec))
+        job = self._take_real_job()
         if isinstance(job, Job):
-            job = self._beside[job.name] = msgspec.structs.replace(job, delay_s=delay_s)
+            delay_s = self.clusters.begin(job.name, is_saturating=saturates(job.spec))
+            job = replace(job, delay_s=delay_s)
+            self._runs_in_workers[job.name] = job
+        elif isinstance(job, Batch):
+            self.clusters.begin(job.name)
         return job
 
-    def _next_alone(self) -> Job | Batch | None:
-        """Return the next job for this process. Most confirmations come last, because they must run alone."""
-        if (urgent := self._urgent()) is not None:
-            first, entry = urgent
-            self._repeated_signatures.add(entry.sign)
-            return self._job(first.planned)
-        job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
-        while job is None and self._doubtful:
-            first, entry = next(iter(self._doubtful.values()))
-            if self._is_established(entry):
-                del self._doubtful[entry.number]
-                self._finished(first, entry)
-            elif self._fits(first.spec):
-                return self._job(first.planned)
-            else:
-                self._unconfirmed(first, entry)
-        return job
+    def _can_start_in_worker(self, spec: RunSpec, *, is_remote: bool) -> bool:
+        system_limit = most_clusters(spec)
+        if not self.clusters.has_room(system_limit):
+            return False
+        is_one_at_a_time = min(self.clusters.limit, system_limit) == 1
+        if is_one_at_a_time and not is_remote:
+            return False
+        if self._failed_starts.next_must_run_alone:
+            return False
+        # Measuring a recovery time takes a run in this process, which other clusters should not disturb.
+        return not (self.clusters.is_busy and self._recoveries.must_measure(spec))
 
-    def _urgent(self) -> tuple[Job, Entry] | None:
-        """Return the doubtful run that is confirmed before further runs begin, if there is one.
+    def _peek_real_spec(self) -> RunSpec | None:
+        """Return the settings of the run that ``_take_real_job`` would start. Of a hunt, only the base is known."""
+        if self._failed_starts.waiting:
+            return self._failed_starts.waiting[0].spec
+        queue = self._ready_real_queue()
+        if queue is not None:
+            return queue.waiting[0].spec
+        return self._work.real_base
 
-        A hunt generates runs until its time is over, and would then have none left. It therefore stops for the
-        first failure of each kind.
-        """
-        if self._work.real_base is None:
-            return None
-        for job, entry in self._doubtful.values():
-            is_new = entry.sign not in self._repeated_signatures and not self._is_established(entry)
-            if is_new and self._fits(job.spec):
-                return job, entry
+    def _take_real_job(self) -> Job | Batch | None:
+        if self._failed_starts.waiting:
+            return self._start_job(self._failed_starts.waiting.popleft())
+        queue = self._ready_real_queue()
+        if queue is not None:
+            return self._start_job(queue.take())
+        return self._next_generated_job()
+
+    def _ready_real_queue(self) -> RunQueue | None:
+        for queue in self._queues:
+            if queue.is_ready and not queue.is_simulated:
+                return queue
         return None
 
-    def _ended(self, job: Job | Batch, result: Any) -> None:
-        """Count the result of a job, unless other clusters or the end of the time may have caused it."""
-        had_guests = self._beside.pop(job.name, None) is not None and self.machine.has_guests
-        is_typical = isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec)
-        self.clusters.guests = self.machine.guests
-        shared = self.clusters.end(job.name, result.use if is_typical else None) or had_guests
+    def _next_job_to_run_alone(self) -> Job | Batch | None:
+        """Return the next job for this process. The reruns of doubtful runs come last, unless they are urgent."""
+        urgent = self._urgent_doubtful_run()
+        if urgent is not None:
+            self._rerun_signatures.add(urgent.entry.sign)
+            return self._start_job(urgent.job.planned)
+        if self._failed_starts.waiting:
+            return self._start_job(self._failed_starts.waiting.popleft())
+        job = self._next_job(simulated_only=False)
+        if job is not None:
+            return job
+        return self._next_rerun()
+
+    def _urgent_doubtful_run(self) -> DoubtfulRun | None:
+        """Return the doubtful run that must be repeated before further runs begin, if there is one.
+
+        A hunt generates runs until its time is over, and would then have no time for reruns. It therefore pauses for
+        the first failure with each signature.
+        """
+        is_real_hunt = self._work.real_base is not None
+        if not is_real_hunt:
+            return None
+        for doubtful in self._doubtful.values():
+            if doubtful.entry.sign in self._rerun_signatures or self._was_seen_before(doubtful.entry):
+                continue
+            if self._has_time_for(doubtful.job.spec):
+                return doubtful
+        return None
+
+    def _next_rerun(self) -> Job | None:
+        """Return a job that repeats a doubtful run. Record those on the way that need no rerun or cannot have one."""
+        for doubtful in list(self._doubtful.values()):
+            if self._was_seen_before(doubtful.entry):
+                del self._doubtful[doubtful.entry.number]
+                self._accept_result(doubtful.job, doubtful.entry)
+            elif self._has_time_for(doubtful.job.spec):
+                return self._start_job(doubtful.job.planned)
+            else:
+                self._record_unconfirmed(doubtful)
+        return None
+
+    def _has_time_for(self, spec: RunSpec) -> bool:
+        return self._work.expected_s(spec) < self._work.within_s() + self._work.overtime_s
+
+    def _start_job(self, run: Planned) -> Job:
+        """Report that a run starts, and return the job that executes it."""
+        run = replace(run, spec=self._recoveries.with_recovery_time(run.spec))
+        program = self._programs.get(run.spec.bin or "", "")
+        relative = _run_directory(run, program)
+        directory = self.folder / relative
+        shutil.rmtree(directory, ignore_errors=True)  # An interrupted run may have left it.
+        self.progress.started(relative)
+        self._tested_code.starting(run.number)
+        within_s = self._work.within_s()
+        if run.number in self._doubtful:
+            within_s += self._work.overtime_s
+        keep: Keep = "all" if _is_baseline(run.number) else self.campaign.keep
+        is_real_hunt = self._work.real_base is not None
+        return Job(
+            planned=run,
+            folder=str(directory),
+            relative=relative,
+            keep=keep,
+            limits=self.campaign.limits,
+            within_s=within_s,
+            program=program,
+            reports_valid=keep == "all" or not is_real_hunt,  # Few of a hunt's valid runs are ever read.
+        )
+
+    # Handling a job's result
+
+    def _review_result(self, job: Job | Batch, result: Any) -> None:
+        """Accept the result of a job, unless other clusters or the end of the time may have caused it."""
+        shared = self._release_cluster(job, result)
         if isinstance(job, Batch):
-            self._finished(job, result)
+            self._accept_result(job, result)
             return
-        excuse = self._work.attempt_ended(job, result, shared=shared)
-        self._recover(job, result, shared=shared)
-        first = self._doubtful.pop(job.planned.number, None)
-        if isinstance(result, JobError) and first is not None:
+        reason_to_ignore = self._work.attempt_ended(job, result, shared=shared)
+        self._failed_starts.restore_limit(job, result, shared=shared)
+        first_attempt = self._doubtful.pop(job.planned.number, None)
+        if isinstance(result, JobError) and first_attempt is not None:
             shutil.rmtree(job.folder, ignore_errors=True)
-            self.progress.note("", job.relative)
-            self._unconfirmed(*first)
+            self.progress.note("", ended=job.relative)
+            self._record_unconfirmed(first_attempt)
         elif isinstance(result, JobError) and result.cut_off:
-            shutil.rmtree(job.folder, ignore_errors=True)
-            self._forget(job, f"{job.relative}: {result.message}")
-        elif excuse:
+            self._discard(job, f"{job.relative}: {result.message}")
+        elif reason_to_ignore:
             node_data.delete(Path(job.folder))
-            self._forget(job, excuse)
+            self._end_without_entry(job, reason_to_ignore)
         elif isinstance(result, JobError) and result.at_start and shared:
-            self._restart(job, result)
+            notice = self._failed_starts.add(job, result)
+            self.progress.note(notice, ended=job.relative)
         elif isinstance(result, Entry) and shared and self._needs_rerun(job, result):
             self._postpone(job, result)
         else:
-            if first is not None:
-                _explain_rerun(result, first[1])
-            self._finished(job, result)
+            if first_attempt is not None:
+                doubtful_runs.explain_rerun(result, first_attempt.entry)
+            self._accept_result(job, result)
+
+    def _release_cluster(self, job: Job | Batch, result: Any) -> bool:
+        """Note that a job's cluster has ended, and return whether it shared the machine with other clusters."""
+        was_in_worker = self._runs_in_workers.pop(job.name, None) is not None
+        ran_beside_guests = was_in_worker and self.machine.has_guests
+        typical_use = None
+        if isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec):
+            typical_use = result.use
+        self.clusters.guests = self.machine.guests
+        ran_beside_own_runs = self.clusters.end(job.name, typical_use)
+        return ran_beside_own_runs or ran_beside_guests
 
     def _needs_rerun(self, job: Job, entry: Entry) -> bool:
-        is_examined = job.spec.time_limit <= self._work.examines_up_to_s and not saturates(job.spec)
-        return is_doubtful(entry, job.spec) and not is_examined
+        if not is_doubtful(entry, job.spec):
+            return False
+        is_repeated_by_hunt = job.spec.time_limit <= self._work.examines_up_to_s and not saturates(job.spec)
+        return not is_repeated_by_hunt and not self._was_seen_before(entry)
 
-    def _forget(self, job: Job, why: str) -> None:
-        if lane := self._lane_by_number.get(job.planned.number):
-            lane.busy -= 1
-        self.progress.note(why, job.relative)
-
-    def _restart(self, job: Job, failure: JobError) -> None:
-        """Retry a run whose cluster failed to start alongside others: first with fewer clusters, then alone."""
-        self._failed_starts[job.planned.number] += 1
-        self._restarts.append(job.planned)
-        text = ""
-        if self.clusters.halve(job.name):
-            pace = "one at a time" if self.clusters.limit == 1 else f"{self.clusters.limit} at once"
-            text = (
-                f"a cluster failed to start while others were running, so clusters now run {pace}: "
-                f"{failure.message}"
-            )
-        self.progress.note(text, job.relative)
-
-    def _recover(self, job: Job, result: Entry | JobError, *, shared: bool) -> None:
-        """Raise the number of clusters again, if a result shows that failed starts need not have lowered it."""
-        failed_starts = self._failed_starts[job.planned.number]
-        if isinstance(result, JobError):
-            if result.at_start and failed_starts and not shared:  # the other clusters were not the cause
-                self.clusters.recover(job.name, CLUSTERS_MAX)
-        elif shared:
-            self.clusters.recover(job.name)
-        elif failed_starts and not self._has_retried_sharing:  # one failed start may be chance
-            self._has_retried_sharing = True
-            self.clusters.recover(job.name)
+    def _was_seen_before(self, entry: Entry) -> bool:
+        """Return whether the runs in the journal have shown all the failures of this one."""
+        seen = [failure for earlier in self.entries.values() for failure in earlier.failures]
+        return all(any(map(failure.matches, seen)) for failure in entry.failures)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
-        if self._is_established(entry):
-            self._finished(job, entry)
-            return
-        self.progress.note(
-            (
-                f"{job.relative}: {entry.sign} occurred under CPU starvation. The run will be repeated "
-                "in isolation to confirm the failure."
-            ),
-            job.relative,
+        """Keep a doubtful run out of the journal until it has been repeated alone."""
+        notice = (
+            f"{job.relative}: {entry.sign} occurred under CPU starvation. The run will be repeated "
+            "in isolation to confirm the failure."
         )
-        shutil.rmtree(job.folder + STARVED, ignore_errors=True)
-        Path(job.folder).replace(job.folder + STARVED)
-        entry.folder, entry.replay = entry.folder + STARVED, entry.replay + STARVED
-        node_data.keep(self.store, self.folder / entry.folder, spare=True)
-        self._doubtful[entry.number] = _repeatable(job, self.folder / entry.folder), entry
+        self.progress.note(notice, ended=job.relative)
+        directory = doubtful_runs.set_aside(job, entry)
+        node_data.keep(self.store, directory, spare=True)
+        self._doubtful[entry.number] = DoubtfulRun(doubtful_runs.job_for_rerun(job, directory), entry)
 
-    def _is_established(self, entry: Entry) -> bool:
-        """Return whether earlier runs have shown all the failures of this one."""
-        known = [one for earlier in self.entries.values() for one in earlier.failures]
-        return all(any(map(one.matches, known)) for one in entry.failures)
+    def _record_unconfirmed(self, doubtful: DoubtfulRun) -> None:
+        self._doubtful.pop(doubtful.entry.number, None)
+        doubtful_runs.mark_unconfirmed(doubtful.entry)
+        self._accept_result(doubtful.job, doubtful.entry)
 
-    def _unconfirmed(self, job: Job, entry: Entry) -> None:
-        self._doubtful.pop(entry.number, None)
-        entry.why = f"a failure under CPU starvation has not been confirmed by a rerun: {entry.brief}"
-        entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
-        entry.anomalies, entry.caught, entry.caught_by = [], False, []
-        entry.identities = []
-        self._finished(job, entry)
-
-    def _fits(self, spec: RunSpec) -> bool:
-        return self._work.expected_s(spec) < self._work.within_s() + self._work.overtime_s
-
-    def _seeds(self) -> list[int]:
-        return [*(run.spec.seed for run in self.planned), *self._work.seeds]
-
-    def simulated(self) -> int:
-        """Return how many simulated jobs are left for workers."""
-        queued = sum(len(lane.waiting) for lane in self._lanes if not lane.live)
-        return queued if self.planned else self._work.simulated_jobs
-
-    def _next(self, *, live: bool) -> Job | Batch | None:
-        runs = (lane.take() for lane in self._lanes if live or not lane.live)
-        run = next((run for run in runs if run is not None), None) or self._another()
-        return self._job(run) if isinstance(run, Planned) else run
-
-    def _another(self) -> Planned | Batch | None:
-        return self._work.next(self._doubtful.values())
-
-    def _job(self, run: Planned) -> Job:
-        spec = self._recoveries.with_recovery_time(run.spec)
-        program = self._programs.get(spec.bin or "", "")
-        system = (program or Path(spec.bin).name) if spec.bin else spec.system
-        parts = [spec.bug or system, spec.workload, *(spec.disturbances() or ["no-faults"])]
-        if run.number <= FIRST:
-            relative = f"{PLACE}/{FIRST - run.number + 1:02d}-{slug('-'.join(parts))}"
-        elif run.number < 0:
-            relative = f"{BASELINE}/{slug('-'.join([spec.env, *parts]))}-{-run.number}"
-        else:
-            relative = f"runs/{run.number + 1:05d}-{slug('-'.join(parts))}-{spec.seed}"
-        folder = self.folder / relative
-        shutil.rmtree(folder, ignore_errors=True)  # an interrupted run may have left the folder
-        keep: Keep = "all" if FIRST < run.number < 0 else self.campaign.keep
-        self.progress.started(relative)
-        self._code.starting(run.number)
-        run = msgspec.structs.replace(run, spec=spec)
-        within_s = self._work.within_s() + (self._work.overtime_s if run.number in self._doubtful else 0.0)
-        job = Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s, program=program)
-        # Few of a hunt's valid runs are ever read.
-        return msgspec.structs.replace(job, reports_valid=keep == "all" or self._work.real_base is None)
-
-    def _finished(self, job: Job | Batch, result: Any) -> None:
+    def _accept_result(self, job: Job | Batch, result: Any) -> None:
+        """Take the final result of a job. A run goes into the journal, unless the work source rejects it."""
         if isinstance(job, Batch):
             if isinstance(result, JobError):
                 raise HarnessError(f"{job.name}: {result.message}")
             self._work.batch_ended(job, result)
-        elif isinstance(result, JobError) or self._work.run_ended(job, result):
+        elif isinstance(result, JobError):
+            self._record(job, _store_error(job, result))
+        elif self._work.run_ended(job, result):
             self._record(job, result)
         else:
-            shutil.rmtree(job.folder, ignore_errors=True)
-            self._forget(job, "")
+            self._discard(job)
 
-    def _record(self, job: Job, result: Entry | JobError) -> None:
-        if isinstance(result, JobError):
-            entry = blank(job)
-            entry.failed, entry.refused = not result.usage, result.usage
-            blamed = "the run could not start" if result.usage else "internal error in splitbrain"
-            entry.why = f"{blamed}: {result.message}"
-            Path(job.folder).mkdir(parents=True, exist_ok=True)
-            write_atomic(Path(job.folder) / "error.txt", result.traceback or result.message)
-        else:
-            entry = result
+    def _discard(self, job: Job, notice: str = "") -> None:
+        shutil.rmtree(job.folder, ignore_errors=True)
+        self._end_without_entry(job, notice)
+
+    def _end_without_entry(self, job: Job, notice: str) -> None:
+        if queue := self._queue_by_number.get(job.planned.number):
+            queue.release()
+        self.progress.note(notice, ended=job.relative)
+
+    def _record(self, job: Job, entry: Entry) -> None:
+        """Add a finished run to the journal."""
+        directory = self.folder / entry.folder
         if not job.spec.simulated:
-            is_new = bool(entry.sign) and not self._is_established(entry)
-            node_data.keep(self.store, self.folder / entry.folder, spare=not is_new)
+            is_new_failure = bool(entry.sign) and not self._was_seen_before(entry)
+            node_data.keep(self.store, directory, spare=not is_new_failure)
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
         if self._is_resumable and _is_kept_on_resume(entry):
-            self._code.add(entry.number, job.spec, self.folder / entry.folder)
+            self._tested_code.add(entry.number, job.spec, directory)
         self.entries[entry.number] = entry
-        if lane := self._lane_by_number.get(entry.number):
-            lane.back(entry)
-        with (self.folder / JOURNAL_FILE).open("ab") as journal:
-            journal.write(msgspec.json.encode(entry) + b"\n")
-        # Rewrite campaign.json after every run at first, then less often as the file grows.
-        if len(self.entries) % (len(self.entries) // 50 + 1) == 0:
-            self._write("running")
+        if queue := self._queue_by_number.get(entry.number):
+            queue.release()
+            queue.add_result(entry)
+        append_line(self.folder / JOURNAL_FILE, entry)
+        save_interval = 1 + len(self.entries) // RUNS_PER_SAVE_STEP
+        if len(self.entries) % save_interval == 0:
+            self._write_results("running")
         self.progress.finished(entry, self._remaining())
 
+    # Summing up
+
     def _remaining(self) -> int:
-        return sum(len(lane.waiting) + lane.busy for lane in self._lanes)
+        return sum(len(queue.waiting) + queue.in_progress for queue in self._queues)
 
-    def _runs(self) -> list[Entry]:
-        return [self.entries[n] for n in sorted(self.entries) if n >= 0]
+    def _simulated_jobs_left(self) -> int:
+        if not self.planned:
+            return self._work.simulated_jobs
+        return sum(len(queue.waiting) for queue in self._queues if queue.is_simulated)
 
-    def _baseline(self) -> list[Entry]:
-        return [self.entries[n] for n in sorted(self.entries, reverse=True) if FIRST < n < 0]
+    def _seeds(self) -> list[int]:
+        return [*(run.spec.seed for run in self.planned), *self._work.seeds]
+
+    def _main_entries(self) -> list[Entry]:
+        """Return the finished runs in their planned order, without baselines and reruns of known failures."""
+        return [self.entries[number] for number in sorted(self.entries) if number >= 0]
+
+    def _baseline_entries(self) -> list[Entry]:
+        return [self.entries[number] for number in sorted(self.entries, reverse=True) if _is_baseline(number)]
 
     def recurrences(self) -> list[Recurrence]:
         """Return the status of each known failure (reproduced or not), followed by any new failures."""
-        tried = [entry for number, entry in self.entries.items() if number <= FIRST]
-        return recurrences(self._known, tried, self._runs(), self.asks, utc_now(), self._programs)
+        reruns = [entry for number, entry in self.entries.items() if _is_known_rerun(number)]
+        return recurrences(self._known, reruns, self._main_entries(), self._covers, utc_now(), self._programs)
 
-    def asks(self, failure: RunSpec) -> bool:
+    def _covers(self, failure: RunSpec) -> bool:
         """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""
-        cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
-        return self._work.covers(failure) or any(asks(spec, failure) for spec in cells.values())
+        if self._work.covers(failure):
+            return True
+        spec_by_cell = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
+        return any(asks(spec, failure) for spec in spec_by_cell.values())
 
-    def _write(self, state: Literal["running", "finished"], *, interrupted: bool = False) -> Judgement:
-        runs, baseline = self._runs(), self._baseline()
+    def _write_results(
+        self, stage: Literal["running", "finished"], *, interrupted: bool = False
+    ) -> Judgement:
+        """Evaluate the runs so far and write ``campaign.json``. At the end, write the other result files too."""
+        is_finished = stage == "finished"
+        runs = self._main_entries()
+        baseline = self._baseline_entries()
         known = self.recurrences()
-        of_work = self._work.summary(runs, is_final=state == "finished")
-        gate, tried, overview = of_work or Summary(self.campaign.gate)
-        short = tried.short if tried else None
+        work_summary = self._work.summary(runs, is_final=is_finished)
+        if work_summary is None:
+            work_summary = Summary(self.campaign.gate)
+            missing = self._remaining()
+        else:
+            missing = 0  # A hunt may end at any time.
+        coverage = work_summary.tried
         judgement = judge(
-            gate,
+            work_summary.gate,
             runs,
             baseline,
-            0 if of_work else self._remaining(),  # a hunt may end at any time
+            missing,
             known,
-            short,
-            caveats.limitations(runs, tried),
+            short=coverage.short if coverage else None,
+            limitations=caveats.limitations(runs, coverage),
             is_partial=self._is_partial,
         )
-        total = figures(runs, self.started)
+        totals = figures(runs, self.started)
         trend_file = self.folder.parent / TREND_FILE
-        trend = [*read_trend(trend_file), total]
-        seeds = sorted(set(self._seeds()))
-        data = State(
+        self.state = State(
             name=self.campaign.name,
             file=self.source,
-            state=state,
+            state=stage,
             started=self.started,
-            seeds=f"{seeds[0]}..{seeds[-1]}" if len(seeds) > 1 else str(seeds[0]),
+            seeds=_seed_range(self._seeds()),
             digest=self.digest,
             code=judgement.code,
             gate=StoredGate(
                 judgement.passed, judgement.lines, judgement.codes, judgement.runs, judgement.weak
             ),
-            figures=total,
+            figures=totals,
             hunts=hunts(runs),
             runs=runs,
             baseline=baseline,
-            trend=trend,
+            trend=[*read_trend(trend_file), totals],
             known=known,
-            tried=tried,
+            tried=coverage,
             interrupted=interrupted,
         )
-        self.state = data
-        write_atomic(self.folder / CAMPAIGN_FILE, msgspec.json.encode(data))
-        if state == "finished":
-            with trend_file.open("ab") as file:
-                file.write(msgspec.json.encode(total) + b"\n")
-        if state == "finished" or (interrupted and self._is_resumable):
-            name = self.campaign.name
-            runs = [_with_id(run, self.folder) if run.verdict != "valid" else run for run in runs]
-            write_atomic(self.folder / "junit.xml", junit(name, runs, judgement))
-            text = summary(name, runs, baseline, trend, judgement, known, overview)
-            write_atomic(self.folder / "summary.md", text)
+        write_atomic(self.folder / CAMPAIGN_FILE, msgspec.json.encode(self.state))
+        if is_finished:
+            append_line(trend_file, totals)
+        if is_finished or (interrupted and self._is_resumable):
+            self._write_summaries(judgement, work_summary.overview)
         return judgement
 
-
-def _with_id(entry: Entry, campaign: Path) -> Entry:
-    """Name a run by its id in its command. The record has its path, because a worker does not know the store."""
-    command = f"splitbrain replay {run_argument(campaign / entry.folder)}"
-    return entry if entry.failed else msgspec.structs.replace(entry, replay=command)
-
-
-def _is_kept_on_resume(entry: Entry) -> bool:
-    return entry.number > FIRST and not (entry.failed or entry.refused)
+    def _write_summaries(self, judgement: Judgement, overview: Sequence[str]) -> None:
+        state = self.state
+        runs = [_with_id_in_replay_command(run, self.folder) for run in state.runs]
+        write_atomic(self.folder / "junit.xml", junit(state.name, runs, judgement))
+        text = summary(state.name, runs, state.baseline, state.trend, judgement, state.known, overview)
+        write_atomic(self.folder / "summary.md", text)
 
 
-def _repeatable(job: Job, record: Path) -> Job:
-    """Return the job with the crashes in its ``record`` if it is a sweep, which would otherwise choose others."""
-    if set(job.spec.nemesis).isdisjoint(SWEEPS):
-        return job
-    planned = msgspec.structs.replace(job.planned, spec=as_played(job.spec, record))
-    return msgspec.structs.replace(job, planned=planned)
-
-
-def _explain_rerun(rerun: Entry, first: Entry) -> None:
-    """Add to a rerun's entry that it has not confirmed the failure of the ``first`` attempt, unless it failed too."""
-    occurred = f"a failure ({first.brief}) occurred in {first.folder} under CPU starvation"
-    if rerun.verdict == "valid":
-        rerun.reason = "starved"
-        rerun.why = f"{occurred}, but did not recur when the run was repeated in isolation"
-    elif rerun.verdict == "unknown":
-        rerun.undecided = "starved"
-        rerun.why = f"{occurred}, and its rerun had no verdict: {rerun.why}"
-
-
-def _cut_to_lines(path: Path) -> None:
-    """Remove an incomplete last line from the file, so that new lines can be appended safely."""
-    data = path.read_bytes()
-    if not data.endswith(b"\n"):
-        write_atomic(path, data[: data.rfind(b"\n") + 1])
-
-
-def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
-    """Read the journal's header and finished runs, ignoring a truncated last line."""
-    entries: list[Entry] = []
-    header: Header | None = None
-    with suppress(OSError, msgspec.MsgspecError), (folder / JOURNAL_FILE).open("rb") as file:
-        header = msgspec.json.decode(file.readline(), type=Header)
-        entries.extend(msgspec.json.decode(line, type=Entry) for line in file if line.endswith(b"\n"))
-    return header, entries
+Conductor = CampaignRunner  # Earlier releases had this name.
 
 
 def read_state(folder: Path) -> State | None:
@@ -651,14 +650,73 @@ def read_state(folder: Path) -> State | None:
     return read_json(folder / CAMPAIGN_FILE, State)
 
 
-def read_trend(path: Path) -> list[Figures]:
-    """Read the totals of a campaign's earlier executions, oldest first, skipping unreadable lines."""
-    found: list[Figures] = []
-    with suppress(OSError):
-        for line in path.read_bytes().splitlines():
-            with suppress(msgspec.MsgspecError):
-                found.append(msgspec.json.decode(line, type=Figures))
-    return found
+def _omits_groups(campaign: Campaign, planned: Sequence[Planned]) -> bool:
+    """Return whether ``--group`` has left some of the campaign's groups out of the plan."""
+    planned_groups = {run.group for run in planned}
+    all_groups = {group.name for group in campaign.runs or ()}
+    return len(planned_groups) < len(all_groups)
 
 
-Conductor = CampaignRunner  # released name
+def _plan_baselines(planned: Sequence[Planned]) -> list[Planned]:
+    return [
+        Planned(number=-position, cell=0, group=BASELINE, expect="valid", spec=spec)
+        for position, spec in enumerate(baselines(planned), 1)
+    ]
+
+
+def _is_baseline(number: int) -> bool:
+    return FIRST < number < 0
+
+
+def _is_known_rerun(number: int) -> bool:
+    return number <= FIRST
+
+
+def _is_kept_on_resume(entry: Entry) -> bool:
+    """Return whether a resumed campaign keeps this result. If not, it executes the run again."""
+    return not _is_known_rerun(entry.number) and not entry.has_error
+
+
+def _run_directory(run: Planned, program: str) -> str:
+    """Return a run's directory relative to the campaign's, such as ``runs/00001-raft-register-kill-7``."""
+    spec = run.spec
+    subject = spec.bug or system_name(spec, program)
+    faults = spec.disturbances() or ["no-faults"]
+    title = "-".join([subject, spec.workload, *faults])
+    if _is_known_rerun(run.number):
+        position = FIRST - run.number + 1
+        return f"{PLACE}/{position:02d}-{slug(title)}"
+    if _is_baseline(run.number):
+        title = f"{spec.env}-{title}"
+        return f"{BASELINE}/{slug(title)}-{abs(run.number)}"
+    return f"runs/{run.number + 1:05d}-{slug(title)}-{spec.seed}"
+
+
+def _store_error(job: Job, error: JobError) -> Entry:
+    """Write ``error.txt`` for a run that has no verdict, and return the run's journal entry."""
+    entry = blank(job)
+    if error.usage:
+        entry.refused = True
+        entry.why = f"the run could not start: {error.message}"
+    else:
+        entry.failed = True
+        entry.why = f"internal error in splitbrain: {error.message}"
+    directory = Path(job.folder)
+    directory.mkdir(parents=True, exist_ok=True)
+    write_atomic(directory / "error.txt", error.traceback or error.message)
+    return entry
+
+
+def _seed_range(seeds: Sequence[int]) -> str:
+    first, last = min(seeds), max(seeds)
+    return str(first) if first == last else f"{first}..{last}"
+
+
+def _with_id_in_replay_command(entry: Entry, campaign_directory: Path) -> Entry:
+    """Shorten the replay command of a run that did not pass.
+
+    The journal names the run by its path, because a worker does not know the store and so cannot know the id.
+    """
+    if entry.verdict == "valid" or entry.failed:
+        return entry
+    return replace(entry, replay=f"splitbrain replay {run_argument(campaign_directory / entry.folder)}")

@@ -1,45 +1,34 @@
-"""Executes runs in parallel in worker processes: local (``worker_pool.py``) or on Dask (``dask_cluster.py``)."""
+"""Defines a job, executes one in the current process, and submits many to a worker pool.
+
+The pools are in ``worker_pool.py`` (local processes) and ``dask/cluster.py``.
+"""
 
 from __future__ import annotations
 
 import math
 import shutil
 import time
+import traceback
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
 import msgspec
 
-from checkers.runs import antithesis
 from harness.campaigns.defining.campaign import Keep, Planned, has_faults, without_faults
 from harness.campaigns.defining.run_limits import Limits, SpentError, repeating, within
-from harness.campaigns.executing.cluster_concurrency import is_doubtful, overdue_s, separate_failures
+from harness.campaigns.executing.cluster_concurrency import is_doubtful
+from harness.campaigns.executing.run_entry import fill_entry
 from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.results.histograms import binned_lengths
-from harness.campaigns.results.journal_entry import (
-    CONTROL,
-    Control,
-    Entry,
-    FaultEffects,
-    convergence_s,
-    outage_fraction,
-    recovery_s,
-)
-from harness.campaigns.results.workload_totals import CheckedScope
-from harness.diagnosis import declared
-from harness.diagnosis.brief import opening_of
-from harness.diagnosis.identity import identities
-from harness.diagnosis.run_summary import starvation, warned, why
-from harness.diagnosis.severity import is_late, signatures, timing_signatures
+from harness.campaigns.results.journal_entry import CONTROL, Control, Entry
 from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
-from harness.planning import long_fault
 from harness.planning.plan import looked_up
 from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
@@ -54,28 +43,29 @@ if TYPE_CHECKING:
     from harness.running.run import Outcome
 
 PATIENCE_S = 60.0
+"""If no run ends for this many seconds, the display is told that the campaign is still waiting."""
 TRIES = 3
-"""how many times a run is tried if its process dies each time"""
+"""A job whose worker process dies is tried this many times in all."""
 
 
 class Job(msgspec.Struct, frozen=True):
-    """A run to execute. Its output ``folder`` may be overwritten; ``relative`` is that path relative to the
-    campaign folder.
-
-    A run on a real cluster first waits ``delay_s``, and is cut off ``within_s`` after the job began.
-    """
+    """A run to execute, with its directory and its limits."""
 
     planned: Planned
     folder: str
+    """The run's files are written to this directory, whose content may be overwritten."""
     relative: str
+    """This is ``folder`` relative to the campaign's directory."""
     keep: Keep
     limits: Limits = Limits()
     delay_s: float = 0.0
+    """A run on a real cluster waits this long before it starts."""
     within_s: float = math.inf
+    """A run on a real cluster is cut off this long after the job began."""
     program: str = ""
-    """what the campaign calls the run's ``bin``; by default, its file name"""
+    """The campaign calls the run's ``bin`` by this name. If it is empty, the file name is used."""
     reports_valid: bool = True
-    """whether the run gets a report even if it is valid"""
+    """If this is false, a valid run gets no HTML report."""
 
     @property
     def name(self) -> str:
@@ -95,119 +85,96 @@ class Batch(msgspec.Struct, frozen=True):
 
 
 class JobError(msgspec.Struct, frozen=True):
-    """An error that prevented a verdict: a UsageError if ``usage`` is set, otherwise an internal error of the
-    harness.
-
-    ``at_start`` is set if the cluster did not start, and ``cut_off`` if the run was ended early.
-    """
+    """An error that kept a job from reaching a verdict."""
 
     message: str
     traceback: str
     usage: bool = False
+    """The error was a UsageError, and not an internal error of the harness."""
     at_start: bool = False
+    """The cluster did not start."""
     cut_off: bool = False
+    """The run was ended early."""
 
 
-def make(job: Job, folder: Path) -> Entry:
-    """Execute one run in ``folder`` and return its journal entry."""
-    from harness.running.run import execute  # noqa: PLC0415 (what executes imports every environment)
+def attempt(job: Job | Batch) -> Any:
+    """Execute a batch, or a run with its report. A run's error becomes a ``JobError``, so that others continue."""
+    if isinstance(job, Batch):
+        return job.work()
+    result = make_with_steps(job, Path(job.folder))
+    return with_report(job, result)
 
-    folder.mkdir(parents=True, exist_ok=True)
-    spec = job.planned.spec
-    entry = blank(job)
-    if spec.simulated:
-        outcome = execute(spec, folder, report=False)
-    else:
-        cut_off.sleep(0.0 if spec.env == "vm" else job.delay_s)  # a guest cannot be starved
-        before_s = reaped_cpu_s()
-        with _start_or_later(folder):
-            campaign = Path(job.folder.removesuffix(job.relative))
-            outcome = execute(spec, folder, report=False, points_file=tally_file(campaign, spec.system))
-        entry.use = _whole_use(outcome, reaped_cpu_s() - before_s)
-    entry.verdict = outcome.verdict
-    entry.why = why(outcome.results, outcome.verdict)
-    opening = opening_of(folder) if entry.verdict == "invalid" and not spec.simulated else ""
-    entry.why = f"{opening} {entry.why}".lstrip()
-    if entry.verdict != "valid" and (warning := starvation(outcome.summary, outcome.results)):
-        entry.why = f"{entry.why} ({warning})"
-    if entry.verdict == "valid":
-        entry.reason = next((result.reason for result in warned(outcome.results)), "")
-    # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
-    counted = [r for r in outcome.results if entry.verdict != "invalid" or r.verdict == "invalid"]
-    entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
-    if entry.verdict == "invalid":
-        entry.sign = next(iter(signatures(outcome.results)), "")
-        entry.meaning = opening.rstrip(".") or declared.of_signature(entry.sign, outcome.results).meaning
-        entry.is_liveness = is_late(entry.sign, outcome.results)
-        entry.timing = timing_signatures(outcome.results)
-        if not spec.simulated:
-            entry.identities = separate_failures(identities(outcome.results), entry, spec)
-            entry.overdue_s = overdue_s(outcome.results)
-        entry.caught_by = [
-            signature for signature in entry.anomalies if not entry.wanted or signature in entry.wanted
-        ]
-        entry.caught = bool(entry.caught_by) or not entry.wanted
-    elif entry.verdict == "unknown":
-        entry.undecided = next((r.checker for r in outcome.results if r.verdict == "unknown"), "")
-    entry.scope = CheckedScope.of(outcome.results)
-    if entry.scope.short_faults:
-        entry.longer_faults = long_fault.remedy(looked_up(spec))
-    figures = outcome.summary
-    entry.operations = int(figures.get("operations", 0))
-    entry.ok = int(figures.get("ok", 0))
-    entry.bite = msgspec.convert(figures.get("bite", {}), dict[str, FaultEffects])
-    entry.shapes = msgspec.convert(figures.get("shapes", {}), dict[str, FaultEffects])
-    evidence = next((r.coverage for r in outcome.results if r.checker == "accountability"), {})
-    entry.byzantine = evidence.get("told_to_lie", [])
-    entry.identified = [proof["member"] for proof in evidence.get("guilty", [])]
-    entry.fault_lengths = binned_lengths(outcome.results)
-    entry.late_s = figures.get("late_s")
-    entry.leader_changes = figures.get("leader_changes") if figures.get("leaders") else None
-    entry.max_recovery_s = recovery_s(outcome.results)
-    entry.max_convergence_s = convergence_s(outcome.results)
-    entry.outage_fraction = outage_fraction(outcome.results)
-    entry.compared = any(r.checker == "convergence" for r in outcome.results)
-    entry.held = next(
-        (r.coverage.get("held", {}) for r in outcome.results if r.checker == antithesis.NAME), {}
-    )
-    entry.elapsed_s = round(float(figures.get("elapsed_s", 0.0)), 3)
-    if spec.simulated:
-        sums = write_sums(folder)
-        entry.history_sha256 = sums.get("history.jsonl", "")
-        entry.trace_sha256 = sums.get("trace.jsonl", "")
-    entry.kept = not spec.simulated or entry.verdict != "valid" or job.keep == "all"
-    if not spec.simulated and entry.verdict == "valid" and job.keep != "all":
-        (folder / MESSAGES_FILE).unlink(missing_ok=True)
-        node_data.delete(folder)
-    if not entry.kept:
-        for name in (*DROPPED, TWIN):
-            (folder / name).unlink(missing_ok=True)
+
+def make_with_steps(job: Job, directory: Path) -> Entry | JobError:
+    """Execute a run, and gather more evidence if it fails: the steps of a simulated run, and a control run."""
+    entry = guarded(job, partial(make, job, directory))
+    if isinstance(entry, JobError):
+        return entry
+    is_from_hunt = bool(entry.recipe)  # A hunt records steps later, and only for the failures that it prints.
+    if entry.verdict == "invalid" and job.spec.simulated and not is_from_hunt:
+        from harness.shrinking.inspection import record_steps  # noqa: PLC0415 (only failures need it)
+
+        with suppress(SpentError, UsageError), within(job.limits):  # The verdict stands without the steps.
+            record_steps(directory)
+    is_planned = job.planned.number >= 0  # The reruns of known failures have negative numbers.
+    if entry.standing == "expected" and is_planned and has_faults(job.spec):
+        entry.control = _execute_control(job, directory / CONTROL)
     return entry
 
 
-def _whole_use(outcome: Outcome, reaped_s: float) -> Use | None:
-    """Return what a run's phases used, with the time for building its network and for checking it."""
-    if outcome.use is None:
-        return None
-    cpu_s = round(max(outcome.use.cpu_s, reaped_s), 3)
-    return msgspec.structs.replace(outcome.use, elapsed_s=outcome.summary["elapsed_s"], cpu_s=cpu_s)
+def guarded(job: Job, action: Callable[[], Entry]) -> Entry | JobError:
+    """Call ``action`` under the job's limits, and turn any error into a ``JobError``.
 
-
-@contextmanager
-def _start_or_later(folder: Path) -> Iterator[None]:
-    """Let a StartError through only if the run has not begun. Later it says nothing about the cluster's start."""
+    A simulated run that exceeds its time or memory is not an error. It gets the verdict unknown.
+    """
+    deadline = time.monotonic() + job.within_s
     try:
-        yield
-    except StartError as e:
-        history = folder / "history.jsonl"
-        if history.is_file() and b'"invoke"' in history.read_bytes():
-            raise UsageError(str(e)) from e
-        raise
+        with within(job.limits) if job.spec.simulated else cut_off_when(lambda: time.monotonic() > deadline):
+            return action()
+    except SpentError as error:
+        entry = blank(job)
+        entry.why = str(error)
+        return entry
+    except CutOffError as error:
+        return JobError(str(error), traceback="", cut_off=True)
+    except UsageError as error:
+        return JobError(str(error), traceback="", usage=True, at_start=isinstance(error, StartError))
+    except Exception as error:  # noqa: BLE001 (any error concerns this run alone)
+        one_line = " ".join(str(error).split()) or "no message"
+        return JobError(f"{type(error).__name__}: {one_line}", traceback.format_exc())
+
+
+def make(job: Job, directory: Path) -> Entry:
+    """Execute one run in ``directory`` and return its journal entry."""
+    from harness.running.run import execute  # noqa: PLC0415 (it imports every environment, which is slow)
+
+    directory.mkdir(parents=True, exist_ok=True)
+    spec = job.spec
+    entry = blank(job)
+    if spec.simulated:
+        outcome = execute(spec, directory, report=False)
+    else:
+        cut_off.sleep(0.0 if spec.env == "vm" else job.delay_s)  # a guest cannot be starved
+        campaign_directory = Path(job.folder.removesuffix(job.relative))
+        points_file = tally_file(campaign_directory, spec.system)
+        cpu_before_s = reaped_cpu_s()
+        with _late_start_error_as_usage_error(directory):
+            outcome = execute(spec, directory, report=False, points_file=points_file)
+        entry.use = _whole_use(outcome, reaped_cpu_s() - cpu_before_s)
+    fill_entry(entry, spec, outcome, directory)
+    if spec.simulated:
+        checksums = write_sums(directory)
+        entry.history_sha256 = checksums.get("history.jsonl", "")
+        entry.trace_sha256 = checksums.get("trace.jsonl", "")
+    if entry.verdict == "valid" and job.keep != "all":
+        _delete_large_files(spec, directory)
+        entry.kept = not spec.simulated
+    return entry
 
 
 def blank(job: Job) -> Entry:
     """Return a journal entry with the job's parameters and no results yet."""
-    spec = job.planned.spec
+    spec = job.spec
     return Entry(
         number=job.planned.number,
         cell=job.planned.cell,
@@ -215,7 +182,7 @@ def blank(job: Job) -> Entry:
         expect=job.planned.expect,
         folder=job.relative,
         seed=spec.seed,
-        system=(job.program or Path(spec.bin).name) if spec.bin else spec.system,
+        system=system_name(spec, job.program),
         bug=spec.bug,
         workload=spec.workload,
         setting=job.planned.setting,
@@ -231,85 +198,83 @@ def blank(job: Job) -> Entry:
     )
 
 
-def heartbeat(beat: Callable[[], None]) -> AbstractContextManager[None]:
-    """Call ``beat`` every ``PATIENCE_S`` during the block, so that the display moves even if no run ends."""
-    return repeating(PATIENCE_S, beat)
+def system_name(spec: RunSpec, program: str) -> str:
+    """Return what a campaign calls the system of a run. ``program`` is its name for the run's ``bin``, if any."""
+    if not spec.bin:
+        return spec.system
+    return program or Path(spec.bin).name
 
 
-def write_report(entry: Entry, folder: Path) -> None:
-    """Write a run's HTML report, provided that it has results and its files were kept."""
-    from harness.report import run_report  # noqa: PLC0415 (only runs that need a page pay for it)
-
-    if entry.kept and (folder / RESULTS_FILE).is_file():
-        run_report(folder)
-
-
-def make_with_steps(job: Job, folder: Path) -> Entry | JobError:
-    """Execute a run, and record the steps of a simulated failure. A hunt does that only for those that it prints."""
-    entry = guarded(job, lambda: make(job, folder))
-    if isinstance(entry, Entry) and entry.verdict == "invalid" and job.spec.simulated and not entry.recipe:
-        from harness.shrinking.inspection import record_steps  # noqa: PLC0415 (only failures pay for it)
-
-        with suppress(SpentError, UsageError), within(job.limits):  # the verdict stands without them
-            record_steps(folder)
-    is_planned = job.planned.number >= 0  # unlike the retry of a known failure
-    if isinstance(entry, Entry) and entry.standing == "expected" and is_planned and has_faults(job.spec):
-        entry.control = _control(job, folder / CONTROL)
-    return entry
+@contextmanager
+def _late_start_error_as_usage_error(directory: Path) -> Iterator[None]:
+    """Turn a StartError into a plain UsageError if clients have sent requests, because the cluster did start."""
+    try:
+        yield
+    except StartError as error:
+        history = directory / "history.jsonl"
+        if history.is_file() and b'"invoke"' in history.read_bytes():
+            raise UsageError(str(error)) from error
+        raise
 
 
-def _control(job: Job, folder: Path) -> Control:
-    """Repeat an expected failure without its faults."""
+def _whole_use(outcome: Outcome, children_cpu_s: float) -> Use | None:
+    """Return the resources that a run used, including the time for building its network and for checking it."""
+    if outcome.use is None:
+        return None
+    cpu_s = round(max(outcome.use.cpu_s, children_cpu_s), 3)
+    return msgspec.structs.replace(outcome.use, elapsed_s=outcome.summary["elapsed_s"], cpu_s=cpu_s)
+
+
+def _delete_large_files(spec: RunSpec, directory: Path) -> None:
+    """Delete the large files of a valid run. Only a simulated run loses its history, which a replay can restore."""
+    if spec.simulated:
+        for name in (*DROPPED, TWIN):
+            (directory / name).unlink(missing_ok=True)
+    else:
+        (directory / MESSAGES_FILE).unlink(missing_ok=True)
+        node_data.delete(directory)
+
+
+def _execute_control(job: Job, directory: Path) -> Control:
+    """Repeat an expected failure without its faults, to see whether it needs them."""
     planned = msgspec.structs.replace(job.planned, spec=without_faults(job.spec))
     job = msgspec.structs.replace(job, planned=planned, delay_s=0.0)
-    entry = guarded(job, lambda: make(job, folder))
+    entry = guarded(job, partial(make, job, directory))
     if isinstance(entry, JobError):
         return Control("unknown", why=entry.message)
     if entry.verdict == "valid":
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
         return Control("valid")
-    node_data.delete(folder)
-    return Control("unknown" if is_doubtful(entry, job.spec) else entry.verdict, entry.anomalies, entry.why)
+    node_data.delete(directory)
+    verdict = "unknown" if is_doubtful(entry, job.spec) else entry.verdict
+    return Control(verdict, entry.anomalies, entry.why)
 
 
-def with_report(job: Job, outcome: Entry | JobError) -> Entry | JobError:
-    """Write the report of a run that has ended."""
-    if isinstance(outcome, JobError) or (outcome.verdict == "valid" and not job.reports_valid):
-        return outcome
+def with_report(job: Job, result: Entry | JobError) -> Entry | JobError:
+    """Write the report of a run that has ended. Return its ``result``, or the error that writing caused."""
+    if isinstance(result, JobError):
+        return result
+    if result.verdict == "valid" and not job.reports_valid:
+        return result
 
-    def reported() -> Entry:
-        write_report(outcome, Path(job.folder))
-        return outcome
+    def write() -> Entry:
+        write_report(result, Path(job.folder))
+        return result
 
-    return guarded(job, reported)
-
-
-def attempt(job: Job | Batch) -> Any:
-    """Execute a batch, or a run with its report. A run's error becomes a ``JobError``, so that others continue."""
-    if isinstance(job, Batch):
-        return job.work()
-    return with_report(job, make_with_steps(job, Path(job.folder)))
+    return guarded(job, write)
 
 
-def guarded(job: Job, made: Callable[[], Entry]) -> Entry | JobError:
-    """Call ``made()``, turning any error into a ``JobError``. Simulated runs get the job's time and memory limits."""
-    import traceback  # noqa: PLC0415 (rarely)
+def write_report(entry: Entry, directory: Path) -> None:
+    """Write a run's HTML report, provided that it has results and its files were kept."""
+    from harness.report import run_report  # noqa: PLC0415 (it is slow to import, and many runs get no report)
 
-    until = time.monotonic() + job.within_s
-    try:
-        with within(job.limits) if job.spec.simulated else cut_off_when(lambda: time.monotonic() > until):
-            return made()
-    except SpentError as e:
-        entry = blank(job)
-        entry.why = str(e)
-        return entry
-    except CutOffError as e:
-        return JobError(str(e), "", cut_off=True)
-    except UsageError as e:
-        return JobError(str(e), "", usage=True, at_start=isinstance(e, StartError))
-    except Exception as e:  # noqa: BLE001 (any error concerns this run alone)
-        text = " ".join(str(e).split()) or "no message"
-        return JobError(f"{type(e).__name__}: {text}", traceback.format_exc())
+    if entry.kept and (directory / RESULTS_FILE).is_file():
+        run_report(directory)
+
+
+def heartbeat(beat: Callable[[], None]) -> AbstractContextManager[None]:
+    """Call ``beat`` every ``PATIENCE_S`` during the block, so that the display moves even if no run ends."""
+    return repeating(PATIENCE_S, beat)
 
 
 class DiedError(Exception):
@@ -342,55 +307,63 @@ class WorkerPool(Protocol):
 
 
 class Nearest:
-    """Sends each run on a real cluster to ``remote`` if one of its machines can make it, else to ``local``."""
+    """Sends each run on a real cluster to ``remote`` if one of its machines can execute it, else to ``local``."""
 
     def __init__(self, remote: WorkerPool, local: WorkerPool) -> None:
-        self._remote, self._local = remote, local
-        self._places: dict[Future[Any], WorkerPool] = {}
+        self._remote = remote
+        self._local = local
+        self._pool_by_future: dict[Future[Any], WorkerPool] = {}
 
     def capacity(self) -> int:
-        self._remote.capacity()  # so that it notices the workers that have joined or left
+        self._remote.capacity()  # The call makes the remote pool notice workers that have joined or left.
         return self._local.capacity()
 
     def begin(self, job: Job | Batch) -> Future[Any]:
-        place = self._remote if self._remote.machines_for(job.spec) else self._local
-        self._places[future := place.begin(job)] = place
+        pool = self._remote if self._remote.machines_for(job.spec) else self._local
+        future = pool.begin(job)
+        self._pool_by_future[future] = pool
         return future
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
-        return self._places.pop(future).ended(job, future)
+        pool = self._pool_by_future.pop(future)
+        return pool.ended(job, future)
 
 
 def results(
-    place: WorkerPool | Nearest,
-    source: Callable[[], Job | Batch | None],
+    pool: WorkerPool | Nearest,
+    next_job: Callable[[], Job | Batch | None],
     waiting: Callable[[], None] = lambda: None,
     machine: SharedMachine | None = None,
 ) -> Iterator[tuple[Job | Batch, Any]]:
-    """Submit the jobs from ``source`` to the worker pool in order, and yield results as they complete.
+    """Submit jobs to a worker pool, and yield each job with its result as it completes.
 
-    ``source`` is called again after each result; None means that there is no job now. The iteration ends when no job
-    is left. ``waiting`` is called when no result has come for ``PATIENCE_S``. If the jobs share a ``machine``,
-    ``source`` is also called when a cluster becomes free there, and the iteration ends when it is closed.
+    ``next_job`` returns None if it has no job now, and is called again after each result. The iteration ends when it
+    has none and no job is in progress. ``waiting`` is called when no result has come for ``PATIENCE_S``.
+
+    If the jobs share a ``machine``, ``next_job`` is also called when a cluster becomes free there, and the iteration
+    ends when the machine is closed.
     """
-    under_way: dict[Future[Any], tuple[Job | Batch, int]] = {}
-    while not (machine and machine.is_closed):
-        vacancies = [machine.vacancy()] if machine else []
-        capacity = place.capacity()
-        while len(under_way) < capacity and (job := source()) is not None:
-            under_way[place.begin(job)] = job, 1
-        if not under_way:
+    in_progress: dict[Future[Any], tuple[Job | Batch, int]] = {}
+    while machine is None or not machine.is_closed:
+        vacancies = [] if machine is None else [machine.vacancy()]
+        capacity = pool.capacity()
+        while len(in_progress) < capacity:
+            job = next_job()
+            if job is None:
+                break
+            in_progress[pool.begin(job)] = (job, 1)
+        if not in_progress:
             return
-        done, _ = wait([*under_way, *vacancies], PATIENCE_S, FIRST_COMPLETED)
+        done, _ = wait([*in_progress, *vacancies], PATIENCE_S, FIRST_COMPLETED)
         if not done:
             waiting()
         for future in done.difference(vacancies):
-            job, tries = under_way.pop(future)
+            job, attempts = in_progress.pop(future)
             try:
-                result = place.ended(job, future)
-            except DiedError as e:
-                if tries < TRIES:
-                    under_way[place.begin(job)] = job, tries + 1
+                result = pool.ended(job, future)
+            except DiedError as error:
+                if attempts < TRIES:
+                    in_progress[pool.begin(job)] = (job, attempts + 1)
                     continue
-                result = JobError(f"{e} (tried {TRIES} times)", "")
+                result = JobError(f"{error} (tried {TRIES} times)", traceback="")
             yield job, result

@@ -1,4 +1,8 @@
-"""A campaign's journal and its totals. An `Entry` is a line of `runs.jsonl`, and one of `campaign.json`'s `runs`."""
+"""Defines the record of one run (``Entry``) and the totals over many (``Figures``).
+
+An entry is a line of ``runs.jsonl``, and an item of ``runs`` in ``campaign.json``. Field names are stored, so they
+cannot change.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +24,12 @@ from splitbrain_io.english import count
 from splitbrain_loader.renamed import RenamedKeywords
 
 BRIEF_MAX = 200
+"""In a list of many runs, the reason for a verdict is shortened to this many characters."""
 CONTROL = "without-faults"
-"""the directory of a ``Control``, inside that of its run; it is kept unless the control is valid"""
+"""A control run is stored in this subdirectory of the run that it repeats, unless the control is valid."""
+MS_PER_S = 1000
+NS_PER_MS = 1_000_000
+PARTS_PER_MILLION = 1_000_000
 
 
 class FaultEffects(msgspec.Struct, metaclass=RenamedKeywords):
@@ -31,116 +39,138 @@ class FaultEffects(msgspec.Struct, metaclass=RenamedKeywords):
     ineffective: int = msgspec.field(default=0, name="did_not_bite")
     unfired: int = 0
     unobservable: int = 0
-    """those of the effective faults whose effect was assumed"""
+    """This many of the effective faults have an effect that cannot be observed, and was assumed."""
 
-    bit = property(lambda self: self.effective)  # released names
+    # Earlier releases had these names for the attributes and the constructor's arguments.
+    bit = property(lambda self: self.effective)
     did_not_bite = property(lambda self: self.ineffective)
     _released_keywords: ClassVar = {"bit": "effective", "did_not_bite": "ineffective"}
 
+    @property
+    def injected(self) -> int:
+        return self.effective + self.ineffective
+
+    def add(self, other: FaultEffects) -> None:
+        self.effective += other.effective
+        self.ineffective += other.ineffective
+        self.unfired += other.unfired
+        self.unobservable += other.unobservable
+
+
+Bite = FaultEffects  # Earlier releases had this name.
+
 
 class Control(msgspec.Struct, frozen=True):
-    """The repetition of an expected failure without its faults. It keeps the seed and any planted bug."""
+    """The result of a control run: an expected failure repeated without its faults, with the same seed and bug."""
 
     verdict: Verdict
     anomalies: list[str] = []
     why: str = ""
 
 
-Bite = FaultEffects  # released name
-
-
 class Entry(msgspec.Struct, kw_only=True):
-    """The record of one run in a campaign's journal.
-
-    - ``folder``: the run's path, relative to the campaign folder.
-    - ``failed``: the harness had an internal error.
-    - ``refused``: the run could not start; ``why`` gives the reason.
-    - ``anomalies``: the anomaly types found, each as ``checker:type``.
-    - ``wanted``: the anomaly types expected from a planted bug. ``caught_by`` is the subset that was found.
-    - ``caught``: the run is invalid and, if ``wanted`` is set, shows at least one of those types.
-    - ``operations``, ``ok``: the numbers of client operations, in total and successful.
-    - ``history_sha256``, ``trace_sha256``: hashes that a simulated replay must reproduce.
-    """
+    """The record of one run in a campaign's journal. A *signature* names an anomaly type, as ``checker:type``."""
 
     number: int
     cell: int
+    """Runs of the same combination of matrix values have the same cell."""
     group: str
     expect: Literal["valid", "invalid"]
     folder: str
+    """This is the run's directory, relative to the campaign's."""
     seed: int
     system: str
     bug: str | None
     workload: str
     setting: str = ""
-    """the settings that distinguish the run's cell in the matrix, except those that have a field here"""
+    """These settings distinguish the run's cell in the matrix. Those that have a field here are left out."""
     recipe: str = ""
-    """the kind of run, if a hunt generated it"""
+    """If a hunt generated the run, this names the kind of run."""
     nodes: int = 0
     checkers: list[str] = []
-    """the checkers that are specific to the workload, if the run belongs to the campaign's ``table``"""
+    """If the run belongs to the campaign's ``table``, these are the checkers that are specific to its workload."""
     rows: dict[str, str] = {}
-    """the rows of the campaign's ``table`` to which the run belongs, each with its fault"""
+    """The run belongs to these rows of the campaign's ``table``. Each row's label maps to its fault."""
     nemesis: list[str]
     env: str
     verdict: Verdict
     why: str = ""
+    """This explains the verdict in words."""
     reason: str = ""
-    """the code of the warning that a valid run has in ``why``"""
+    """If a valid run has a warning in ``why``, this is the warning's code."""
     anomalies: list[str] = []
+    """The checkers found anomalies with these signatures."""
     timing: list[str] = []
-    """those ``anomalies`` that a slow machine can cause, as their checkers declared"""
+    """A slow machine can cause these of the ``anomalies``, as their checkers declare."""
     overdue_s: float = 0.0
-    """on a real cluster, by how much its worst outage outlasted the time allowed"""
+    """On a real cluster, the worst outage outlasted the time allowed by this much."""
     sign: str = ""
-    """the worst anomaly, as ``checker:type``"""
+    """This is the signature of the worst anomaly."""
     identities: list[Identity] = []
-    """the unrelated failures of a run on a real cluster, the worst first"""
+    """A run on a real cluster showed these unrelated failures. The worst comes first."""
     meaning: str = ""
+    """This says in words what the worst anomaly means. Entries of early releases lack it."""
     is_liveness: bool = False
-    """what its checker declares about that anomaly; earlier releases recorded neither"""
+    """The worst anomaly violates liveness rather than safety. Entries of early releases lack this."""
     undecided: str = ""
-    """the checker that made an unknown run unknown"""
+    """If the run is unknown, this names the checker that could not decide."""
     wanted: list[str] = []
+    """A run that is meant to fail is expected to show these signatures."""
     caught: bool = False
+    """The run is invalid and, if ``wanted`` is not empty, shows at least one of its signatures."""
     caught_by: list[str] = []
+    """These of the ``anomalies`` were wanted. If ``wanted`` is empty, all of them count."""
     control: Control | None = None
-    """only an expected failure under faults has one, and none from before 0.9.0"""
+    """Only an expected failure under faults has a control run. Entries from before 0.9.0 have none."""
     operations: int = 0
+    """The clients invoked this many operations."""
     ok: int = 0
+    """This many operations succeeded."""
     bite: dict[str, FaultEffects] = {}
+    """For each fault type, such as ``kill``, this counts the faults that did and did not take effect."""
     shapes: dict[str, FaultEffects] = {}
-    """the counts of ``bite`` for each variant of a fault (``family:shape``) instead of each family"""
+    """For each fault variant, such as ``kill:leader``, this counts the faults that did and did not take effect."""
     fault_lengths: dict[str, list[tuple[int, int]]] = {}
-    """for each fault type, a histogram: the shortest length in ms of each bin, and its number of faults"""
+    """Each fault type has a histogram of its lengths. A bin is its shortest length in ms and its number of faults."""
     byzantine: list[str] = []
-    """the nodes on which a Byzantine fault was injected, if the checker ``accountability`` ran"""
+    """A Byzantine fault was injected on these nodes. It is recorded only if the checker ``accountability`` ran."""
     identified: list[str] = []
-    """the nodes that signed evidence proves to be Byzantine"""
+    """Signed evidence proves that these nodes are Byzantine."""
     leader_changes: int | None = None
-    """how many times the leader changed; None if no member was seen to lead"""
+    """The leader changed this many times. It is None if no node was seen to be the leader."""
     late_s: float | None = None
-    """how late the faults began at worst, against their planned times; None if the delay is too short to matter"""
+    """Faults began up to this much later than planned. It is None if the delay is too short to matter."""
     max_recovery_s: float | None = None
     max_convergence_s: float | None = None
     outage_fraction: float | None = None
-    """the share of the main phase in which no request was served"""
+    """No request was served during this fraction of the main phase."""
     compared: bool = False
-    """whether the checker ``convergence`` checked the staleness of reads"""
+    """The checker ``convergence`` ran, so the staleness of reads was checked."""
     held: dict[str, bool] = {}
-    """for each assertion inside the nodes that should hold at least once, whether it did"""
+    """For each assertion inside the nodes that should hold at least once, this says whether it did."""
     scope: CheckedScope = msgspec.field(default_factory=CheckedScope)
-    """the guarantees that held, and what the checkers tolerated or could not check"""
+    """This lists the guarantees that held, and what the checkers tolerated or could not check."""
     longer_faults: Remedy | None = None
-    """the setting that would give the run a long fault, if all its faults were too short to check availability"""
+    """If all faults were too short to check availability, this setting would give the run a long one."""
     elapsed_s: float = 0.0
     use: Use | None = None
-    """the CPU time and memory of a run on a real cluster"""
+    """A run on a real cluster used this much CPU time and memory."""
     replay: str = ""
+    """This command repeats the run."""
     kept: bool = True
+    """The run's history and trace are still in its directory."""
     failed: bool = False
+    """The harness had an internal error."""
     refused: bool = False
+    """The run could not start, for the reason in ``why``."""
     history_sha256: str = ""
+    """A replay of a simulated run must reproduce this hash, and that of the trace."""
     trace_sha256: str = ""
+
+    @property
+    def has_error(self) -> bool:
+        """Whether the run could not start or ended with an internal error, and so says nothing about the system."""
+        return self.failed or self.refused
 
     @property
     def task(self) -> str:
@@ -154,8 +184,10 @@ class Entry(msgspec.Struct, kw_only=True):
     @property
     def label(self) -> str:
         """What the run tests, such as ``raft register kill+partition sim``."""
-        faults = "+".join(dict.fromkeys(self.nemesis)) or "no faults"
-        return " ".join(filter(None, (self.system, self.bug, self.task, faults, self.env)))
+        distinct_faults = dict.fromkeys(self.nemesis)
+        faults = "+".join(distinct_faults) or "no faults"
+        parts = (self.system, self.bug, self.task, faults, self.env)
+        return " ".join(part for part in parts if part)
 
     @property
     def kind(self) -> tuple[str, ...]:
@@ -165,27 +197,31 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def standing(self) -> Standing:
-        """How the run counts: by its verdict, unless it is meant to fail."""
+        """The run's verdict or, if it is meant to fail, whether it did (``expected``) or not (``missed``)."""
         if self.expect == "valid":
             return self.verdict
         return "expected" if self.caught else "missed"
 
     @property
     def needs_no_fault(self) -> bool:
-        """Whether the control would have met the expectation too, as far as this run does."""
+        """Whether the control run showed the expected failure too, so that the faults are not its cause."""
         if self.control is None or self.control.verdict != "invalid":
             return False
-        return not self.wanted or set(self.caught_by) <= set(self.control.anomalies)
+        if not self.wanted:
+            return True
+        return set(self.caught_by) <= set(self.control.anomalies)
 
     @property
     def has_open_cause(self) -> bool:
-        """Whether the control had no verdict."""
+        """Whether the control run was unknown, so that the faults may or may not be the cause."""
         return self.control is not None and self.control.verdict == "unknown"
 
     @property
     def failures(self) -> list[Identity]:
-        """The failures of an invalid run. Those of simulated runs and of earlier releases have only a sign."""
-        return (self.identities or [Identity(self.sign)]) if self.verdict == "invalid" else []
+        """The failures of an invalid run. Those of simulated runs and of earlier releases have only a signature."""
+        if self.verdict != "invalid":
+            return []
+        return self.identities or [Identity(self.sign)]
 
     @property
     def brief(self) -> str:
@@ -195,7 +231,9 @@ class Entry(msgspec.Struct, kw_only=True):
     @property
     def also(self) -> str:
         """A line that lists the anomaly types of an invalid run other than the worst; empty if there are none."""
-        others = [signature for signature in self.anomalies if self.sign and signature != self.sign]
+        if not self.sign:
+            return ""
+        others = [signature for signature in self.anomalies if signature != self.sign]
         return f"also: {', '.join(others)}" if others else ""
 
 
@@ -213,13 +251,14 @@ class Figures(msgspec.Struct, kw_only=True):
     max_recovery_s: float | None = None
     max_convergence_s: float | None = None
     bite: dict[str, FaultEffects] = {}
+    """For each fault type, this counts the faults that did and did not take effect."""
     elapsed_s: float = 0.0
     tally: RunTally | None = None
-    """Unlike ``invalid``, this keeps expected failures apart. Releases before 0.6.0 did not store it."""
+    """This counts expected failures separately, unlike ``invalid``. Releases before 0.6.0 did not store it."""
 
     @property
     def counts(self) -> RunTally:
-        """The runs as summaries show them."""
+        """The numbers of runs that summaries show: ``tally``, or the plain verdicts if it was not stored."""
         return self.tally or RunTally(self.valid, self.invalid, self.unknown)
 
     @property
@@ -227,22 +266,28 @@ class Figures(msgspec.Struct, kw_only=True):
         """The runs by verdict, as in ``4 runs: 1 valid, 3 invalid, 0 unknown``."""
         return f"{count(self.runs, 'run')}: {self.counts}"
 
-    def bite_rate(self, family: str) -> float | None:
-        """Return the fraction of a family's faults that had an observable effect; None if none was injected."""
-        counts = self.bite.get(family, FaultEffects())
-        applied = counts.effective + counts.ineffective
-        return counts.effective / applied if applied else None
+    def effective_fraction(self, fault_type: str) -> float | None:
+        """Return the fraction of a type's faults that had an observable effect; None if none was injected."""
+        effects = self.bite.get(fault_type, FaultEffects())
+        return effects.effective / effects.injected if effects.injected else None
+
+    bite_rate = effective_fraction  # Earlier releases had this name.
 
 
 def figures(entries: Iterable[Entry], started: str = "") -> Figures:
     """Return the totals over the given runs."""
     tally = RunTally()
     total = Figures(started=started, tally=tally)
-    effects: dict[str, FaultEffects] = {}
+    effects_by_type: dict[str, FaultEffects] = {}
     for entry in entries:
         total.runs += 1
         tally.add(entry.standing)
-        setattr(total, entry.verdict, getattr(total, entry.verdict) + 1)
+        if entry.verdict == "valid":
+            total.valid += 1
+        elif entry.verdict == "invalid":
+            total.invalid += 1
+        else:
+            total.unknown += 1
         total.operations += entry.operations
         total.ok += entry.ok
         total.elapsed_s += entry.elapsed_s
@@ -250,56 +295,60 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
             total.max_recovery_s = max(total.max_recovery_s or 0.0, entry.max_recovery_s)
         if entry.max_convergence_s is not None:
             total.max_convergence_s = max(total.max_convergence_s or 0.0, entry.max_convergence_s)
-        for family, counts in entry.bite.items():
-            into = effects.setdefault(family, FaultEffects())
-            into.effective += counts.effective
-            into.ineffective += counts.ineffective
-            into.unfired += counts.unfired
-            into.unobservable += counts.unobservable
-    total.bite = {family: effects[family] for family in sorted(effects)}
+        for fault_type, effects in entry.bite.items():
+            effects_by_type.setdefault(fault_type, FaultEffects()).add(effects)
+    total.bite = dict(sorted(effects_by_type.items()))
     total.ok_fraction = round(total.ok / total.operations, 6) if total.operations else 0.0
     total.elapsed_s = round(total.elapsed_s, 3)
     return total
 
 
 def by_workload(entries: Iterable[Entry]) -> dict[str, WorkloadTotals]:
-    """Return the totals of each workload. What runs that were meant to fail have checked is left out."""
+    """Return the totals of each workload. A run that is meant to fail adds its operations, but no guarantees."""
     totals: dict[str, WorkloadTotals] = {}
     for entry in entries:
-        covered = entry.scope if entry.expect == "valid" else CheckedScope()
-        run = WorkloadTotals.of_run(entry.operations, entry.ok, covered, is_valid=entry.verdict == "valid")
-        totals.setdefault(entry.workload, WorkloadTotals()).add(run)
+        scope = entry.scope if entry.expect == "valid" else CheckedScope()
+        of_run = WorkloadTotals.of_run(entry.operations, entry.ok, scope, is_valid=entry.verdict == "valid")
+        totals.setdefault(entry.workload, WorkloadTotals()).add(of_run)
     return totals
+
+
+def coverage_of(checker: str, results: Sequence[Result]) -> dict[str, Any]:
+    """Return what a checker has measured; an empty dictionary if it did not run."""
+    for result in results:
+        if result.checker == checker:
+            return result.coverage
+    return {}
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:
     """Return the maximum replication lag, in seconds, while no fault was active."""
-    lags = convergence(results).get("lag_without_faults_ms")
-    return lags["max"] / 1000 if lags else None
+    lag_ms = convergence(results).get("lag_without_faults_ms")
+    return lag_ms["max"] / MS_PER_S if lag_ms else None
 
 
 def outage_fraction(results: Sequence[Result]) -> float | None:
-    """Return the share of the main phase without service; None if the run sent no requests."""
-    ppm = next((r.coverage.get("outage_ppm") for r in results if r.checker == "availability"), None)
-    return None if ppm is None else float(ppm) / 1e6
+    """Return the fraction of the main phase without service; None if the run sent no requests."""
+    outage_ppm = coverage_of("availability", results).get("outage_ppm")
+    return None if outage_ppm is None else float(outage_ppm) / PARTS_PER_MILLION
 
 
 def recovery_s(results: Sequence[Result]) -> float | None:
     """Return the longest time, in seconds, from the end of a fault to the next successful operation.
 
-    Intervals that overlap another fault are ignored. Time in which no client was asking does not count.
+    Intervals that overlap another fault are ignored. Time in which no client sent requests does not count.
     """
-    found = next((r for r in results if r.checker == "availability"), None)
-    rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []
-    progress = next((r for r in results if r.checker == "progress"), None)
-    idle_ms: dict[str, float] = progress.coverage.get("idle_ms", {}) if progress else {}
-    worst: float | None = None
-    for row in rows:
-        if row.get("first_ok_ms") is None:
+    faults: list[dict[str, Any]] = coverage_of("availability", results).get("faults", [])
+    idle_ms_by_fault: dict[str, float] = coverage_of("progress", results).get("idle_ms", {})
+    longest_s: float | None = None
+    for fault in faults:
+        if fault.get("first_ok_ms") is None:
             continue
-        heal = row["stop_ns"]
-        first = heal + row["first_ok_ms"] * 1_000_000
-        if not any(other["start_ns"] <= first and other["stop_ns"] > heal for other in rows):
-            took_ms = row["first_ok_ms"] - idle_ms.get(str(row.get("fault")), 0)
-            worst = max(worst or 0.0, took_ms / 1000)
-    return worst
+        healed_ns = fault["stop_ns"]
+        first_ok_ns = healed_ns + fault["first_ok_ms"] * NS_PER_MS
+        if any(other["start_ns"] <= first_ok_ns and other["stop_ns"] > healed_ns for other in faults):
+            continue
+        idle_ms = idle_ms_by_fault.get(str(fault.get("fault")), 0)
+        took_s = (fault["first_ok_ms"] - idle_ms) / MS_PER_S
+        longest_s = max(longest_s or 0.0, took_s)
+    return longest_s

@@ -10,7 +10,8 @@ import pytest
 
 from checkers.result import Verdict
 from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.runner import _lanes, read_journal, read_state
+from harness.campaigns.executing.run_queues import split_into_queues
+from harness.campaigns.runner import read_journal, read_state
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
@@ -62,8 +63,10 @@ def test_a_python_without_optimisation_is_told_of_once(
 @pytest.mark.parametrize(("env", "order"), [("process", [-1, 0, 3, 1, 4, 2]), ("sim", [-1, 0, 1, 2, 3, 4])])
 def test_cells_take_turns_on_real_clusters(env, order):
     cells = enumerate([0, 0, 0, 0, 1, 1], -1)
-    [lane] = _lanes(Planned(number, cell, "", "valid", RunSpec(env=env)) for number, cell in cells)
-    assert [one.number for one in lane.waiting] == order
+    [queue] = split_into_queues(
+        Planned(number, cell, "", "valid", RunSpec(env=env)) for number, cell in cells
+    )
+    assert [run.number for run in queue.waiting] == order
 
 
 def test_the_baseline_can_be_left_out(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -115,7 +115,7 @@ def mutation(stream: Stream) -> tuple[str, list[str]]:
 def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     def run(self: CampaignRunner, jobs: int) -> Judgement:
         del jobs
-        return self._write("finished")
+        return self.finish()
 
     monkeypatch.setattr(CampaignRunner, "run", run)
     monkeypatch.setattr(run_command, "campaign_report", lambda folder: folder)
@@ -156,7 +156,7 @@ def test_a_campaign_names_the_program_that_it_lacks(call: Call) -> None:
 )
 def test_campaigns_as_they_are(call: Call, monkeypatch: pytest.MonkeyPatch, path: Path) -> None:
     monkeypatch.setenv("SPLITBRAIN_PYSYNCOBJ", sys.executable)  # a campaign that asks for it is not run here
-    monkeypatch.setattr(CampaignRunner, "run", lambda self, jobs: self._write("finished"))  # noqa: ARG005
+    monkeypatch.setattr(CampaignRunner, "run", lambda self, jobs: self.finish())  # noqa: ARG005
     monkeypatch.setattr(run_command, "campaign_report", lambda folder: folder)
     called = call("run", str(path))
     assert called.code == 255, called.err

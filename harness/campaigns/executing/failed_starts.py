@@ -1,0 +1,57 @@
+"""Retries the runs whose cluster failed to start while other clusters were running.
+
+The others may have been the cause, so the number of clusters at once is halved. Later results raise it again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+
+from harness.campaigns.defining.campaign import CLUSTERS_MAX, Planned
+from harness.campaigns.executing.cluster_concurrency import SideBySide
+from harness.campaigns.executing.jobs import Job, JobError
+from harness.campaigns.results.journal_entry import Entry
+
+
+class FailedStarts:
+    """The runs that wait for another start. The first retry is among fewer clusters, and the second is alone."""
+
+    def __init__(self, clusters: SideBySide) -> None:
+        self.waiting: deque[Planned] = deque()
+        self._clusters = clusters
+        self._failures_by_run: Counter[int] = Counter()
+        self._has_retried_sharing = False
+
+    @property
+    def next_must_run_alone(self) -> bool:
+        if not self.waiting:
+            return False
+        return self._failures_by_run[self.waiting[0].number] > 1
+
+    def add(self, job: Job, error: JobError) -> str:
+        """Queue a run for a retry. Return a line for the user if that has lowered the limit, and "" otherwise."""
+        self._failures_by_run[job.planned.number] += 1
+        self.waiting.append(job.planned)
+        was_lowered = self._clusters.halve(job.name)
+        if not was_lowered:
+            return ""
+        limit = self._clusters.limit
+        pace = "one at a time" if limit == 1 else f"{limit} at once"
+        return f"a cluster failed to start while others were running, so clusters now run {pace}: {error.message}"
+
+    def restore_limit(self, job: Job, result: Entry | JobError, *, shared: bool) -> None:
+        """Raise the number of clusters again, if a result shows that failed starts need not have lowered it.
+
+        ``shared`` says whether other clusters ran at the same time as the job.
+        """
+        is_retry = self._failures_by_run[job.planned.number] > 0
+        if isinstance(result, JobError):
+            if is_retry and result.at_start and not shared:
+                # It does not start alone either, so the other clusters were not the cause.
+                self._clusters.recover(job.name, CLUSTERS_MAX)
+        elif shared:
+            self._clusters.recover(job.name)
+        elif is_retry and not self._has_retried_sharing:
+            # It started only when it was alone. That may be chance, so sharing gets one more try.
+            self._has_retried_sharing = True
+            self._clusters.recover(job.name)

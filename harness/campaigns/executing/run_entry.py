@@ -1,0 +1,109 @@
+"""Copies what a campaign needs to know about a finished run into the run's journal entry."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from checkers.result import Result
+from checkers.runs import antithesis
+from harness.campaigns.executing.cluster_concurrency import overdue_s, separate_failures
+from harness.campaigns.results.histograms import binned_lengths
+from harness.campaigns.results.journal_entry import (
+    Entry,
+    FaultEffects,
+    convergence_s,
+    coverage_of,
+    outage_fraction,
+    recovery_s,
+)
+from harness.campaigns.results.workload_totals import CheckedScope
+from harness.diagnosis import declared
+from harness.diagnosis.brief import opening_of
+from harness.diagnosis.identity import identities
+from harness.diagnosis.run_summary import starvation, warned, why
+from harness.diagnosis.severity import is_late, signatures, timing_signatures
+from harness.planning import long_fault
+from harness.planning.plan import looked_up
+from harness.planning.spec import RunSpec
+
+if TYPE_CHECKING:
+    from harness.running.run import Outcome
+
+
+def fill_entry(entry: Entry, spec: RunSpec, outcome: Outcome, directory: Path) -> None:
+    """Add the outcome of the run that is stored in ``directory`` to its entry."""
+    results = outcome.results
+    entry.verdict = outcome.verdict
+    entry.why = why(results, outcome.verdict).lstrip()
+    if outcome.verdict == "invalid":
+        _add_failure(entry, spec, results, directory)
+    elif outcome.verdict == "unknown":
+        entry.anomalies = _signatures_in(results)
+        entry.undecided = next((result.checker for result in results if result.verdict == "unknown"), "")
+    else:
+        entry.anomalies = _signatures_in(results)
+        entry.reason = next((result.reason for result in warned(results)), "")
+    if outcome.verdict != "valid":
+        warning = starvation(outcome.summary, results)
+        if warning:
+            entry.why = f"{entry.why} ({warning})"
+    _add_coverage(entry, spec, results)
+    _add_metrics(entry, outcome.summary)
+
+
+def _signatures_in(results: Sequence[Result]) -> list[str]:
+    return sorted({f"{result.checker}:{anomaly.type}" for result in results for anomaly in result.anomalies})
+
+
+def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directory: Path) -> None:
+    """Describe the failure of an invalid run."""
+    # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
+    entry.anomalies = _signatures_in([result for result in results if result.verdict == "invalid"])
+    entry.sign = next(iter(signatures(results)), "")
+    entry.is_liveness = is_late(entry.sign, results)
+    entry.timing = timing_signatures(results)
+
+    diagnosis = "" if spec.simulated else opening_of(directory)
+    entry.why = f"{diagnosis} {entry.why}".lstrip()
+    entry.meaning = diagnosis.rstrip(".") or declared.of_signature(entry.sign, results).meaning
+    if not spec.simulated:
+        entry.identities = separate_failures(identities(results), entry, spec)
+        entry.overdue_s = overdue_s(results)
+
+    if entry.wanted:
+        entry.caught_by = [signature for signature in entry.anomalies if signature in entry.wanted]
+        entry.caught = bool(entry.caught_by)
+    else:
+        entry.caught_by = list(entry.anomalies)
+        entry.caught = True
+
+
+def _add_coverage(entry: Entry, spec: RunSpec, results: Sequence[Result]) -> None:
+    """Add what the checkers covered and measured."""
+    entry.scope = CheckedScope.of(results)
+    if entry.scope.short_faults:
+        entry.longer_faults = long_fault.remedy(looked_up(spec))
+    accountability = coverage_of("accountability", results)
+    entry.byzantine = accountability.get("told_to_lie", [])
+    entry.identified = [proof["member"] for proof in accountability.get("guilty", [])]
+    entry.fault_lengths = binned_lengths(results)
+    entry.max_recovery_s = recovery_s(results)
+    entry.max_convergence_s = convergence_s(results)
+    entry.outage_fraction = outage_fraction(results)
+    entry.compared = any(result.checker == "convergence" for result in results)
+    entry.held = coverage_of(antithesis.NAME, results).get("held", {})
+
+
+def _add_metrics(entry: Entry, metrics: dict[str, Any]) -> None:
+    """Add the counts and times from the run's summary."""
+    entry.operations = int(metrics.get("operations", 0))
+    entry.ok = int(metrics.get("ok", 0))
+    entry.bite = msgspec.convert(metrics.get("bite", {}), dict[str, FaultEffects])
+    entry.shapes = msgspec.convert(metrics.get("shapes", {}), dict[str, FaultEffects])
+    entry.late_s = metrics.get("late_s")
+    entry.leader_changes = metrics.get("leader_changes") if metrics.get("leaders") else None
+    entry.elapsed_s = round(float(metrics.get("elapsed_s", 0.0)), 3)

@@ -1,0 +1,61 @@
+"""Reads and writes a campaign's two append-only files.
+
+The journal, ``runs.jsonl``, has a header and then one line per finished run. ``trend.jsonl`` has one line per
+finished execution of the campaign.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from harness.campaigns.results.journal_entry import Entry, Figures
+from harness.storage.store import write_atomic
+
+JOURNAL_FILE = "runs.jsonl"
+TREND_FILE = "trend.jsonl"
+
+
+class Header(msgspec.Struct):
+    """The first line of the journal. ``digest`` is the hash of the campaign's plan."""
+
+    name: str
+    digest: str
+    started: str
+    format: Literal[1] = 1
+
+
+def append_line(path: Path, record: Header | Entry | Figures) -> None:
+    with path.open("ab") as file:
+        file.write(msgspec.json.encode(record) + b"\n")
+
+
+def remove_incomplete_line(path: Path) -> None:
+    """Remove a truncated last line from the file, so that new lines can be appended safely."""
+    data = path.read_bytes()
+    if not data.endswith(b"\n"):
+        complete_lines, newline, _incomplete_line = data.rpartition(b"\n")
+        write_atomic(path, complete_lines + newline)
+
+
+def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
+    """Read the journal's header and finished runs, up to the first line that is truncated or unreadable."""
+    entries: list[Entry] = []
+    header: Header | None = None
+    with suppress(OSError, msgspec.MsgspecError), (folder / JOURNAL_FILE).open("rb") as file:
+        header = msgspec.json.decode(file.readline(), type=Header)
+        entries.extend(msgspec.json.decode(line, type=Entry) for line in file if line.endswith(b"\n"))
+    return header, entries
+
+
+def read_trend(path: Path) -> list[Figures]:
+    """Read the totals of a campaign's earlier executions, oldest first, skipping unreadable lines."""
+    executions: list[Figures] = []
+    with suppress(OSError):
+        for line in path.read_bytes().splitlines():
+            with suppress(msgspec.MsgspecError):
+                executions.append(msgspec.json.decode(line, type=Figures))
+    return executions
