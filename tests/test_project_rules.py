@@ -443,3 +443,25 @@ def test_only_top_level_classes_count_as_repeated() -> None:
     first = ast.parse("class Trial: ...\nclass Run: ...")
     second = ast.parse("class Trial:\n    class Run: ...")
     assert repeated_classes({"first": first, "second": second}) == {"Trial": ["first", "second"]}
+
+
+OTHER_FILES = {"a_pb2.py", "db.py", "test_shrunk.py", "coverage.py"}
+"""These name examples of a user's files, a generated test and a library."""
+
+
+def missing_files(text: str, files: list[str]) -> list[str]:
+    """Return the Python files that a text mentions, and in which none of the absolute paths ``files`` ends."""
+    mentioned = set(re.findall(r"\w[\w/]*\.py\b", text)) - OTHER_FILES
+    return sorted(name for name in mentioned if not any(file.endswith(f"/{name}") for file in files))
+
+
+def test_runs_campaigns_hunts_and_gates_mention_only_files_that_exist() -> None:
+    files = [path.as_posix() for path in sources(*PACKAGES)]
+    readmes = [page for package in MAIN_PACKAGES for page in (ROOT / package).rglob("README.md")]
+    for path in (*sources(*MAIN_PACKAGES), *readmes):
+        assert missing_files(path.read_text(), files) == [], path
+
+
+def test_a_mention_must_match_whole_names_and_their_directories() -> None:
+    text = "See table.py, `../real/table.py`, simulated/table.py and (runs.py)."
+    assert missing_files(text, ["/real/table.py", "/long_runs.py"]) == ["runs.py", "simulated/table.py"]

@@ -1,1 +1,1 @@
-"""Campaigns: many runs defined in one file, with pass criteria (the gate). Built-in ones are the YAML files here."""
+"""Campaigns: many runs defined in one file, with pass criteria (README.md). The built-in ones are in built_in/."""

@@ -1,7 +1,8 @@
 """Decides whose failure it is, by repeating its schedule on each version and comparing how often they fail.
 
 This is the gate's only such experiment. A *round* is one run in each *arm*: on the base, on the change, and for an
-upgrade on both together. origin.py executes rounds in the simulator, and real/attribution.py on real clusters.
+upgrade on both together. simulated/failures/repetitions.py executes rounds in the simulator, and
+real/failures/repetitions.py on real clusters.
 ``Experiment.examine`` collects the evidence, and ``Experiment.origin`` draws the conclusion.
 
 The run that found a failure is not counted, because it was chosen for failing. Every failed run is repeated, even if

@@ -208,11 +208,9 @@ def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[Upgrad
 
     def batch() -> Batch | None:
         some = list(islice(specs, BATCH))
-        return (
-            Batch(f"upgrades from seed {some[0].seed}", partial(_execute_batch, some), some[0])
-            if some
-            else None
-        )
+        if not some:
+            return None
+        return Batch(f"upgrades from seed {some[0].seed}", partial(_execute_batch, some), some[0])
 
     with inquiry.pool() as pool:
         for job, made in results(pool, batch):

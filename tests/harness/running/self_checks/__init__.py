@@ -1,1 +1,1 @@
-"""Tests of ``harness/running/self_checks/``."""
+"""Tests of ``harness/running/verdict/self_checks.py``."""
