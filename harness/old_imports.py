@@ -98,6 +98,7 @@ MOVED = {
     "harness.conduct": "harness.campaigns.runner",
     "harness.decode": "harness.user_input",
     "harness.demo": "harness.demos.cluster",
+    "harness.diagnosis.brief": "harness.diagnosis.console",
     "harness.diagnosis.event_words": "harness.diagnosis.event_descriptions",
     "harness.diagnosis.guarantees": "harness.diagnosis.declared",
     "harness.diagnosis.words": "harness.diagnosis.prose",

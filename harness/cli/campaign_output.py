@@ -12,7 +12,7 @@ from harness.campaigns.output.display import surprising
 from harness.campaigns.results.journal_entry import Entry
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
-from harness.diagnosis.brief import Room
+from harness.diagnosis.console import Room
 from harness.errors import UsageError, one_line
 from harness.report import run_report
 from harness.running.replay import load_spec

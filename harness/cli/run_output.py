@@ -8,8 +8,7 @@ from pathlib import Path
 from checkers import scope
 from checkers.result import Result, Verdict
 from harness.checking.verdicts import STYLES, result_lines
-from harness.diagnosis.brief import Room, brief
-from harness.diagnosis.console import run_headline
+from harness.diagnosis.console import Room, brief, run_headline
 from harness.storage.store import run_argument
 from splitbrain_io.console import is_verbose, say
 

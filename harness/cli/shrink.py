@@ -20,8 +20,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail
 from harness.cli.gate_versions import with_gate_versions
 from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
-from harness.diagnosis.brief import Room, brief
-from harness.diagnosis.console import run_headline
+from harness.diagnosis.console import Room, brief, run_headline
 from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec

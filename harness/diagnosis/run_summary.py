@@ -1,4 +1,7 @@
-"""Summarizes a run's results for one-line displays: the reason for its verdict, and its replication lag."""
+"""Summarizes a run's results for one-line displays: the reason for its verdict, and its replication lag.
+
+It needs only the checkers' results, so every run of a campaign can afford it. ``console.py`` reads the whole run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describe a run's verdict in one sentence."""
+"""Describes a run's verdict in sentences, which the terminal (``console.py``) and the report share."""
 
 from __future__ import annotations
 
@@ -62,16 +62,22 @@ def correctness_checkers(case: Case) -> list[str]:
     return [name for name in names if name not in (*general, "harness")] or names
 
 
+def passed(case: Case, faults: Sequence[Fault]) -> str:
+    """Say in one line what a valid run has checked, and under how many faults. ``judged`` is the longer form."""
+    names = list(scope.held(case.results)) or correctness_checkers(case)
+    if names == ["health"]:
+        return judged(case, faults)
+    checkers = prose.listing([labels.label(name) for name in names], 3)
+    under = _took_effect(faults) if faults else "no faults were planned"
+    return f"{_operations(case)} passed {checkers}; {under}."
+
+
 def judged(case: Case, faults: Sequence[Fault]) -> str:
     """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
-    ok = case.operations.outcomes()["ok"]
     checkers = prose.listing([labels.label(name) for name in correctness_checkers(case)])
-    operations_ = prose.count(len(case.operations), "operation")
-    head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
+    head = f"{_operations(case)} checked by {checkers}; no anomalies found"
     if checkers == "health" and len(case.operations):
-        head = (
-            f"{operations_} ({ok:,} ok). With no checks, this run tested only that calls and services recover"
-        )
+        head = f"{_operations(case)}. With no checks, this run tested only that calls and services recover"
     elif checkers == "health":
         head = "No requests were sent. This run checked only that every service became healthy again"
     proofs = next((r.coverage.get("guilty") for r in case.results if r.checker == "accountability"), None)
@@ -86,8 +92,18 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     named = f" ({prose.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if kinds else ""
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = f"; {hidden} {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
-    counted = f"{kinds.total()} of {prose.count(len(faults), 'fault')} took effect{named}{behind}"
+    counted = f"{_took_effect(faults)}{named}{behind}"
     return " ".join([f"{head}. {counted}.", *reservations(faults)])
+
+
+def _operations(case: Case) -> str:
+    ok = case.operations.outcomes()["ok"]
+    return f"{prose.count(len(case.operations), 'operation')} ({ok:,} ok)"
+
+
+def _took_effect(faults: Sequence[Fault]) -> str:
+    effective = sum(fault.bite == "bit" for fault in faults)
+    return f"{effective} of {prose.count(len(faults), 'fault')} took effect"
 
 
 def reservations(faults: Sequence[Fault]) -> Iterator[str]:

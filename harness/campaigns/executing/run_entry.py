@@ -22,7 +22,7 @@ from harness.campaigns.results.journal_entry import (
 )
 from harness.campaigns.results.workload_totals import CheckedScope
 from harness.diagnosis import declared
-from harness.diagnosis.brief import opening_of
+from harness.diagnosis.console import opening_of
 from harness.diagnosis.identity import identities
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import is_late, signatures, timing_signatures

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from checkers.result import Anomaly
-from harness.diagnosis.brief import Room, brief
+from harness.diagnosis.console import Room, brief
 from tests.harness.diagnosis.runs import MS, Run, S, invalid, odd, summary
 from tests.text import mentions
 

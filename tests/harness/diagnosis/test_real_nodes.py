@@ -7,7 +7,7 @@ import json
 import pytest
 
 from checkers.result import Anomaly
-from harness.diagnosis.brief import opening_of
+from harness.diagnosis.console import opening_of
 from nemeses.family import HONESTY
 from tests.harness.diagnosis.real_runs import ERROR, dead_node, power_loss, write_real
 from tests.harness.diagnosis.runs import MS, Run, S, assert_supported, invalid, story
