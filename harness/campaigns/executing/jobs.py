@@ -9,7 +9,7 @@ import math
 import shutil
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
@@ -74,6 +74,14 @@ class Job(msgspec.Struct, frozen=True):
     @property
     def spec(self) -> RunSpec:
         return self.planned.spec
+
+
+def standalone_job(
+    spec: RunSpec, parent: Path, name: str, *, delay_s: float = 0.0, within_s: float = math.inf
+) -> Job:
+    """Return the job of a run that belongs to no campaign. It keeps all its files in ``parent / name``."""
+    planned = Planned(0, 0, "", "valid", spec)
+    return Job(planned, str(parent / name), name, "all", delay_s=delay_s, within_s=within_s)
 
 
 class Batch(msgspec.Struct, frozen=True):
@@ -367,3 +375,9 @@ def results(
                     continue
                 result = JobError(f"{error} (tried {TRIES} times)", traceback="")
             yield job, result
+
+
+def results_by_name(pool: WorkerPool, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
+    """Execute runs, at the same time if the pool has room, and return the result for each job's name."""
+    waiting = iter(jobs)
+    return {job.name: result for job, result in results(pool, lambda: next(waiting, None))}

@@ -21,9 +21,16 @@ from checkers.result import Result
 from checkers.runs.fault_effect import FaultEffect
 from checkers.runs.stats import Stats
 from harness.campaigns.dask.project_copies import CopyPool, Task
-from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.executing.cluster_concurrency import GAP_S, SideBySide, is_doubtful, saturates
-from harness.campaigns.executing.jobs import Batch, Job, JobError, attempt, results, with_report
+from harness.campaigns.executing.jobs import (
+    Batch,
+    Job,
+    JobError,
+    attempt,
+    results_by_name,
+    standalone_job,
+    with_report,
+)
 from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.campaigns.executing.worker_pool import LocalPool, warm_server
 from harness.campaigns.results.journal_entry import Entry
@@ -137,7 +144,7 @@ class Workers(LocalPool):
         """Execute runs on one machine, and at the same time if the pool has room."""
         outcomes = self.remote.together(list(map(self._task, jobs)), self.capacity()) if self.remote else None
         if outcomes is None:
-            return {job.name: result for job, result in results(self, partial(next, iter(jobs), None))}
+            return results_by_name(self, jobs)
         ended = {}
         for job, (result, files) in zip(jobs, outcomes, strict=True):
             ended[job.name], self.client_files[job.name] = with_report(job, result), files
@@ -243,8 +250,8 @@ class Runs:
         return start - now
 
     def _job(self, name: str, spec: RunSpec, delay_s: float) -> Job:
-        planned, within_s = Planned(0, 0, "", "valid", spec), self.until - time.monotonic()
-        return Job(planned, str(self._directory / name), name, "all", delay_s=delay_s, within_s=within_s)
+        within_s = self.until - time.monotonic()
+        return standalone_job(spec, self._directory, name, delay_s=delay_s, within_s=within_s)
 
     def _run(self, name: str, spec: RunSpec, result: Entry | JobError) -> RealRun:
         directory = self._directory / name

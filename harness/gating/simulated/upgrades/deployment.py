@@ -13,8 +13,7 @@ from pathlib import Path
 import msgspec
 
 from checkers.replicas.compatibility import MESSAGE, RECORD
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import DiedError, Job, JobError, attempt
+from harness.campaigns.executing.jobs import DiedError, JobError, attempt, standalone_job
 from harness.campaigns.executing.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
@@ -171,8 +170,9 @@ class _Breaks:
         key = msgspec.msgpack.encode(spec)
         if key not in self._directories:
             name = f"simulated-{len(self._directories) + 1}"
-            directory = self._directories[key] = self._inquiry.directory / name
-            attempt(Job(Planned(0, 0, "", "valid", spec), str(directory), name, "all"))
+            job = standalone_job(spec, self._inquiry.directory, name)
+            self._directories[key] = Path(job.folder)
+            attempt(job)
         return self._directories[key]
 
 

@@ -2,6 +2,10 @@
 
 Such a run is not deterministic, and a busy machine can make it fail. So only symptoms that do not depend on timing
 count as its anomalies. A run with other trouble is repeated at a slower pace.
+
+Real systems have their own check (harness/gating/real/asking/deployment.py), with many long runs under other faults.
+Here the simulation covers the protocol, so one short run suffices for the log and the transport, whose breaks show in
+the nodes' own complaints. Both checks decide whose failure it is with the same ``Experiment``.
 """
 
 from __future__ import annotations
@@ -19,8 +23,7 @@ from msgspec.structs import replace
 from checkers.errors import ErrorKind, classify
 from checkers.faults import faults
 from checkers.history import read
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import Job, JobError, results
+from harness.campaigns.executing.jobs import Job, JobError, results_by_name, standalone_job
 from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.results.journal_entry import Entry
 from harness.errors import one_line
@@ -161,13 +164,12 @@ def _frequent_snapshots(system: SystemUnderTest, seed: int) -> dict[str, Any]:
 
 
 def _job(inquiry: Inquiry, name: str, spec: RunSpec) -> Job:
-    return Job(Planned(0, 0, "", "valid", spec), str(inquiry.directory / name), name, "all", within_s=RUN_S)
+    return standalone_job(spec, inquiry.directory, name, within_s=RUN_S)
 
 
 def _attempts(jobs: Sequence[Job]) -> list[ObservedRun]:
-    waiting = iter(jobs)
     with LocalPool(len(jobs)) as pool:
-        ended = {job.name: result for job, result in results(pool, lambda: next(waiting, None))}
+        ended = results_by_name(pool, jobs)
     return [_attempt(job, ended[job.name]) for job in jobs]
 
 
