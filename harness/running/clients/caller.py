@@ -16,14 +16,23 @@ from workloads.port import CallError, CallTimeoutError
 
 MS = 1_000_000
 PAUSE_NS = 10 * MS
-"""the pause before the first retry; it doubles three times"""
+"""A client pauses this long before its first retry. The pause doubles with each further retry."""
+PAUSE_GROWTH_MAX = 8
+"""The pause between retries grows to at most this multiple of the first."""
+ATTEMPTS_PER_TIMEOUT = 4
+"""If a request may be retried, each attempt waits for the request's timeout divided by this number."""
 
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
-"""Maelstrom error codes which guarantee that the request had no effect."""
+"""These error codes of Maelstrom guarantee that the request had no effect."""
 
+TIMEOUT = 0
+NODE_NOT_FOUND = 1
 UNAVAILABLE = 11
-RETRIED = frozenset({0, 1, UNAVAILABLE, 13})
-"""error codes after which another attempt, at another node, may succeed"""
+CRASH = 13
+RETRIED = frozenset({TIMEOUT, NODE_NOT_FOUND, UNAVAILABLE, CRASH})
+"""After one of these error codes, another attempt at another node may succeed."""
+NODE_LOCAL = RETRIED - {UNAVAILABLE}
+"""These error codes describe a failure of one node, so they do not count towards a quorum of replies."""
 
 
 class Wire(Protocol):
@@ -47,12 +56,18 @@ class Wire(Protocol):
 
 LEAVE_TIMEOUT_NS = 500 * MS
 LEAVE_PROCESS = 1_000_000_001
-"""Base process number of the clients that send ``leave`` and ``force_leave``; node i uses this number plus i."""
+"""The client that asks for the removal of node i has this process number plus i."""
+
+
+def _leave_msg_id(wire: Wire) -> int:
+    """Return a positive message id that grows with time, because the clients that remove nodes keep no counter."""
+    return wire.now() // MS + 1
 
 
 async def farewell(wire: Wire, nodes: tuple[str, ...], node: str) -> None:
     """Ask a node to leave the cluster gracefully. Errors and timeouts are ignored."""
-    client, msg_id = client_name(LEAVE_PROCESS + nodes.index(node)), wire.now() // MS + 1
+    client = client_name(LEAVE_PROCESS + nodes.index(node))
+    msg_id = _leave_msg_id(wire)
     with suppress(CallTimeoutError):
         await wire.call(client, node, {"type": "leave"}, msg_id, LEAVE_TIMEOUT_NS)
 
@@ -62,7 +77,8 @@ async def expel(wire: Wire, nodes: tuple[str, ...], node: str) -> None:
     client = client_name(LEAVE_PROCESS + nodes.index(node))
     for other in nodes:
         if other != node:
-            body, msg_id = {"type": "force_leave", "member": node}, wire.now() // MS + 1
+            body = {"type": "force_leave", "member": node}
+            msg_id = _leave_msg_id(wire)
             with suppress(CallTimeoutError):
                 reply = await wire.call(client, other, body, msg_id, LEAVE_TIMEOUT_NS)
                 if reply["type"] == "force_leave_ok":
@@ -74,6 +90,11 @@ def client_name(process: int | str) -> str:
     return f"c{process}"
 
 
+def _code_and_text(error: dict[str, Any]) -> tuple[Any, str]:
+    """Return the code and the text of an error reply. One without a code counts as a crash."""
+    return error.get("code", CRASH), str(error.get("text", ""))
+
+
 class ReplyQuorum:
     """A reply quorum for one request: a reply is accepted once ``needed`` nodes have sent identical ones.
 
@@ -82,15 +103,19 @@ class ReplyQuorum:
     """
 
     def __init__(self, needed: int, *, signed: bool = False) -> None:
-        self._needed, self._signed = needed, signed
+        self._needed = needed
+        self._signed = signed
         self._texts: dict[str, bytes] = {}
-        """node -> its answer as JSON text: answers are compared as texts, because 1 == True in Python"""
+        """This maps each node to its reply as JSON. Replies are compared as text, because 1 == True in Python."""
 
     def believe(self, node: str, body: dict[str, Any]) -> dict[str, Any] | None:
-        if body.get("type") == "error" and body.get("code") in RETRIED - {UNAVAILABLE}:
-            return None  # node-local failures do not count towards the quorum
-        self._texts[node] = text = canonical({**body, "signature": None} if self._signed else body)
-        return body if sum(other == text for other in self._texts.values()) >= self._needed else None
+        """Count a node's reply. Return it if it now has a quorum, or else None."""
+        if body.get("type") == "error" and body.get("code") in NODE_LOCAL:
+            return None
+        text = canonical({**body, "signature": None} if self._signed else body)
+        self._texts[node] = text
+        identical = list(self._texts.values()).count(text)
+        return body if identical >= self._needed else None
 
 
 class Caller:
@@ -129,7 +154,7 @@ class Caller:
         self._client = client_name(process) if name is None else str(name)
         self._timeout_ns = timeout_ns
         self._sessions = sessions
-        self._answers = answers
+        self._replies_needed = answers
         self._sign = sign
         self._translate = translate
         if translate is not None:
@@ -150,86 +175,97 @@ class Caller:
         self._msg_id = 0 if name is None else name.offset
         self.on_request: Callable[[Mapping[str, Any]], None] | None = None
         self.answered_by: str | None = None
-        """The node that sent the last reply; None if a quorum of replies was required."""
+        """This node sent the last reply. It is None if a quorum of replies was required."""
 
     async def __call__(self, node: str, body: Mapping[str, Any]) -> dict[str, Any]:
+        """Send a request and return its reply. Raises CallError, or CallTimeoutError if no reply came in time."""
         if self.on_request is not None:
             self.on_request(body)
         if self._translate is None:
             return await self._ask(node, body)
-        self.answered_by = self._reader.answered_by = None
+        self.answered_by = None
+        self._reader.answered_by = None
         reply = await self._translate(partial(self._ask, node), partial(self._reader, node), dict(body))
-        self.answered_by = self.answered_by or self._reader.answered_by
+        if self.answered_by is None:  # The translation needed only reads.
+            self.answered_by = self._reader.answered_by
         if reply["type"] == "error":
             raise CallError(reply["code"], reply["text"], definite=True)
         return reply
 
     async def _ask(self, node: str, body: Mapping[str, Any]) -> dict[str, Any]:
+        """Send one request to ``node``. If that is safe, retry it at the following nodes until the timeout."""
         runtime = self._runtime
         self._msg_id += 1
-        msg_id, request = self._msg_id, dict(body)
+        msg_id = self._msg_id
+        request = dict(body)
         if self._sign is not None:
             request = self._sign(self._client, msg_id, request)
         believe = self._new_believe()
-        sessions = self._sessions and body.get("type") not in self._sessionless
-        attempt_ns = self._timeout_ns // 4 if sessions else self._timeout_ns
-        deadline = runtime.now() + self._timeout_ns
-        at = self._nodes.index(node)
-        unknown = False
-        outstanding = False
-        """whether an attempt has timed out, so that its reply may still arrive"""
-        rejection = ""
-        """what the node that was asked first has answered: the history books a failure under that node"""
-        silent = sessions and self._answers == 1
-        """whether that node has not responded, so that another node's rejection says nothing about it"""
-        pause = self._pause_ns
+        may_retry = self._sessions and body.get("type") not in self._sessionless
+        attempt_ns = self._timeout_ns // ATTEMPTS_PER_TIMEOUT if may_retry else self._timeout_ns
+        deadline_ns = runtime.now() + self._timeout_ns
+        node_index = self._nodes.index(node)
+        may_have_effect = False
+        may_reply_late = False
+        """Once an attempt has timed out, its reply may still arrive."""
+        first_rejection = ""
+        """The history files a failure under ``node``, so a final timeout quotes that node's own rejection."""
+        is_node_silent = may_retry and self._replies_needed == 1
+        """While ``node`` has not responded, the rejection of another node says nothing about it."""
+        pause_ns = self._pause_ns
         while True:
             refusal: CallError | None = None
-            patience = min(attempt_ns, deadline - runtime.now())
+            wait_ns = min(attempt_ns, deadline_ns - runtime.now())
             try:
-                asked = self._nodes if self._answers > 1 else self._nodes[at : at + 1]
-                reply = await runtime.ask_all(self._client, asked, request, msg_id, patience, believe)
+                recipients = (
+                    self._nodes if self._replies_needed > 1 else self._nodes[node_index : node_index + 1]
+                )
+                reply = await runtime.ask_all(self._client, recipients, request, msg_id, wait_ns, believe)
             except CallTimeoutError:
-                unknown, outstanding = True, self._answers == 1
+                may_have_effect = True
+                may_reply_late = self._replies_needed == 1
             else:
                 if reply.get("type") != "error":
                     return reply
-                code, text = reply.get("code", 13), str(reply.get("text", ""))
-                unknown = unknown or code not in DEFINITE
-                refusal = CallError(code, text, definite=not unknown, statements=reply.get("statements"))
-                silent = silent and self.answered_by != node
+                code, text = _code_and_text(reply)
+                may_have_effect = may_have_effect or code not in DEFINITE
+                refusal = CallError(
+                    code, text, definite=not may_have_effect, statements=reply.get("statements")
+                )
+                is_node_silent = is_node_silent and self.answered_by != node
                 if code == UNAVAILABLE and self.answered_by == node:
-                    rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+                    first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
             # or whose code is not in ``RETRIED``.
-            last = not sessions or (
-                refusal is not None and (self._answers > 1 or refusal.code not in RETRIED)
+            is_final_refusal = refusal is not None and (
+                self._replies_needed > 1 or refusal.code not in RETRIED
             )
-            if last or runtime.now() + pause >= deadline:
+            if not may_retry or is_final_refusal or runtime.now() + pause_ns >= deadline_ns:
                 if refusal is None:
-                    raise CallTimeoutError(f"{rejection}no response in time")
-                if silent and unknown and refusal.code == UNAVAILABLE:
+                    raise CallTimeoutError(f"{first_rejection}no response in time")
+                if is_node_silent and may_have_effect and refusal.code == UNAVAILABLE:
                     raise CallTimeoutError(f"{REJECTED_LAST} by {self.answered_by} ({refusal})")
                 raise refusal
-            resume = runtime.now() + pause
-            if outstanding and (late := await self._late_reply(request, msg_id, pause)) is not None:
-                if late.get("type") != "error":
-                    return late
-                code, text = late.get("code", 13), str(late.get("text", ""))
+            resume_ns = runtime.now() + pause_ns
+            late_reply = await self._late_reply(request, msg_id, pause_ns) if may_reply_late else None
+            if late_reply is not None:
+                if late_reply.get("type") != "error":
+                    return late_reply
+                code, text = _code_and_text(late_reply)
                 if code not in RETRIED:
                     raise CallError(code, text, definite=False)
-                silent = silent and self.answered_by != node
+                is_node_silent = is_node_silent and self.answered_by != node
                 if code == UNAVAILABLE and self.answered_by == node:
-                    rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
-            if runtime.now() < resume:
-                await runtime.sleep_until(resume)
-            pause = min(2 * pause, 8 * self._pause_ns)
-            at = (at + 1) % len(self._nodes)
+                    first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+            if runtime.now() < resume_ns:
+                await runtime.sleep_until(resume_ns)
+            pause_ns = min(2 * pause_ns, PAUSE_GROWTH_MAX * self._pause_ns)
+            node_index = (node_index + 1) % len(self._nodes)
 
     def _new_believe(self) -> Believe:
-        """Return what decides which reply to a new request is accepted."""
-        if self._answers > 1:
-            return ReplyQuorum(self._answers, signed=self._signs_replies).believe
+        """Return the function that decides which reply to a new request is accepted."""
+        if self._replies_needed > 1:
+            return ReplyQuorum(self._replies_needed, signed=self._signs_replies).believe
         return self._accept_reply
 
     async def _late_reply(self, request: dict[str, Any], msg_id: int, wait_ns: int) -> dict[str, Any] | None:

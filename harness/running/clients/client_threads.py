@@ -21,15 +21,18 @@ from workloads.generators import PENDING, Context, Gen
 from workloads.port import CallError, CallTimeoutError, Client, Workload
 
 POLL_NS = 1_000_000
-"""how long to wait before a pending generator is asked again, if no operation completes"""
+"""A generator that has no operation ready is asked again after this time, or as soon as an operation completes."""
 TXN = "txn"
 BUILT_IN = "workloads."
-"""how the modules of the built-in workloads begin. Other clients may use all of asyncio"""
+"""The modules of the built-in workloads begin with this. Their clients await nothing but their own requests."""
 PROMPT_DRAWS = 8
-"""how many operations ``prompt`` draws from the generator in search of a read, or of one that is not"""
+"""``prompt`` takes at most this many operations from the generator in search of one of the wanted kind."""
+REUSED_THREADS = 2
+"""With its own random stream, ``prompt`` chooses among only this many of a node's free threads."""
 
 
 def is_read(op: Op, workload: Workload) -> bool:
+    """Return whether an operation only reads. A transaction does if all of its micro-operations do."""
     if op.f == TXN and isinstance(op.value, list):
         return all(isinstance(part, list) and part[:1] == ["r"] for part in op.value)
     return op.f in workload.reads
@@ -60,20 +63,22 @@ class Interpreter:
         self._nodes = nodes
         self._caller_of = caller
         self._threads = tuple(range(threads))
-        self._processes = {t: t for t in self._threads}
+        self._processes = {thread: thread for thread in self._threads}
         self._callers: dict[int, Caller] = {}
         self._clients: dict[int, Client] = {}
         self._is_plain = False
-        """whether the clients are known to await only their requests"""
+        """If the clients are known to await only their requests, the runtime can run them without asyncio's tasks."""
         self._stream = stream
-        self._asked = self._asked_before = 0
-        self._done = runtime.mailbox()
+        self._invoked = 0
+        self._invoked_before = 0
+        """This many operations had been invoked when the current call of ``run`` began."""
+        self._completions = runtime.mailbox()
         self._generator: Gen | None = None
-        """the state of the generator while ``run`` waits"""
+        """While ``run`` waits, its generator is kept here, so that ``prompt`` can advance it."""
         self._free = list(self._threads)
-        """the threads without an open operation, in order"""
+        """These threads have no open operation. The list is sorted."""
         self.on_write: Callable[[str], None] | None = None
-        """called with the node of each acknowledged operation that is not a read"""
+        """This is called with the node of each acknowledged operation that is not a read."""
 
     async def run(self, generator: Gen) -> Gen:
         """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
@@ -83,28 +88,31 @@ class Interpreter:
 
     async def _run(self, generator: Gen) -> Gen:
         runtime = self._runtime
-        self._asked_before = self._asked
+        self._invoked_before = self._invoked
         while True:
             now = runtime.now()
             context = self._context(now)
-            asked = generator.op(context)
-            if asked is None:
+            emission = generator.op(context)
+            if emission is None:
                 if len(self._free) == len(self._threads):
                     return generator
                 deadline = None
             else:
-                op, after = asked
+                op, advanced = emission
                 if op is PENDING:
                     # No operation is ready. Poll again if a thread is free; otherwise wait for a completion.
-                    generator, deadline = after, now + self._poll_ns if context.free else None
+                    generator = advanced
+                    deadline = now + self._poll_ns if context.free else None
                 elif op.time > now:
                     deadline = op.time
                 else:
-                    generator = after.update(context, self._begin(op, now, may_start=True))
+                    invocation = self._begin(op, now, may_start=True)
+                    generator = advanced.update(context, invocation)
                     continue
             self._generator = generator
-            completed = await runtime.receive(self._done, deadline)
-            generator, self._generator = self._generator, None
+            completed = await runtime.receive(self._completions, deadline)
+            generator = self._generator  # ``prompt`` may have advanced it meanwhile.
+            self._generator = None
             if completed is not None:
                 thread, completion = completed
                 if thread not in self._free:
@@ -114,23 +122,35 @@ class Interpreter:
                 generator = generator.update(self._context(runtime.now()), completion)
 
     def prompt(self, node: str, read: bool, stream: Stream | None = None) -> bool:
-        """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
-        time. Return whether it did. With ``stream``, the operation is drawn from that, and clients are reused.
+        """Make a free client of ``node`` begin an operation now, ahead of its time. Return whether one did.
+
+        The operation is a read if ``read`` is true, and otherwise any other. If ``stream`` is given, the generator's
+        random choices come from it, and the same few clients are used each time.
         """
-        generator, now = self._generator, self._runtime.now()
+        generator = self._generator
+        if generator is None:
+            return False
+        now = self._runtime.now()
         context = self._context(now)
         context.stream = stream or self._stream
-        own = self.threads_of((node,))
-        context.free = tuple(thread for thread in context.free if thread in own)
-        if stream is not None:  # most clients are a reserve, and a session of one request checks nothing
-            context.free = context.free[:2]
-        for _ in range(PROMPT_DRAWS if generator is not None and context.free else 0):
-            assert generator is not None
-            op, after = generator.op(context) or (PENDING, generator)
+        node_threads = self.threads_of((node,))
+        context.free = tuple(thread for thread in context.free if thread in node_threads)
+        if stream is not None:
+            # Reusing clients gives them sessions of several requests. A session of one request checks nothing.
+            context.free = context.free[:REUSED_THREADS]
+        if not context.free:
+            return False
+        for _ in range(PROMPT_DRAWS):
+            emission = generator.op(context)
+            if emission is None:
+                break
+            op, advanced = emission
             if op is PENDING or op.type != "invoke":
                 break
-            if is_read(op, self._workload) == read or not (self._workload.reads or op.f == TXN):
-                self._generator = after.update(context, self._begin(op, now, may_start=False))
+            may_have_reads = bool(self._workload.reads) or op.f == TXN
+            if not may_have_reads or is_read(op, self._workload) == read:
+                invocation = self._begin(op, now, may_start=False)
+                self._generator = advanced.update(context, invocation)
                 self.wake()
                 return True
         return False
@@ -138,7 +158,7 @@ class Interpreter:
     def wake(self) -> None:
         """Make ``run`` ask the generator again."""
         if self._generator is not None:
-            self._done.put(None)
+            self._completions.put(None)
 
     def threads_of(self, nodes: Container[str]) -> list[int]:
         """Return the clients whose usual node is one of ``nodes``."""
@@ -146,7 +166,7 @@ class Interpreter:
 
     def _context(self, now: int) -> Context:
         return Context(
-            now, self._threads, tuple(self._free), self._processes, self._stream, self._asked_before
+            now, self._threads, tuple(self._free), self._processes, self._stream, self._invoked_before
         )
 
     def _begin(self, op: Op, now: int, *, may_start: bool) -> Op:
@@ -160,8 +180,8 @@ class Interpreter:
         thread = op.process % len(self._threads)
         if thread in self._free:
             self._free.remove(thread)
-        self._asked += 1
-        if not op.node and self._nodes:  # drivers choose their own nodes
+        self._invoked += 1
+        if not op.node and self._nodes:  # A run with drivers has no nodes here, as drivers choose their own.
             op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
         spawn = self._runtime.spawn_plain if may_start and self._is_plain else self._runtime.spawn
@@ -172,12 +192,15 @@ class Interpreter:
         """Make one operation's request and record its completion the moment it is known."""
         assert isinstance(op.process, int)
         if thread not in self._clients:
-            client = self._clients[thread] = self._workload.client()
+            client = self._workload.client()
+            self._clients[thread] = client
             self._is_plain = type(client).__module__.startswith(BUILT_IN)
         if op.process not in self._callers:
-            self._callers.pop(op.process - len(self._threads), None)
+            previous_process = op.process - len(self._threads)
+            self._callers.pop(previous_process, None)
             self._callers[op.process] = self._caller_of(op.process)
-        definite = op.f in self._workload.reads
+        has_no_effect = op.f in self._workload.reads
+        # This completion is used if the request raises an error. Its index and time are set when it is recorded.
         completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
         caller = self._callers[op.process]
         if self._needs is not None:
@@ -186,17 +209,17 @@ class Interpreter:
             completion = await self._clients[thread].invoke(op, op.node or "", caller)
             if completion.type == "ok" and completion.node == op.node:
                 completion.node = caller.answered_by or op.node
-        except CallTimeoutError as e:
-            completion.error = str(e)
-            completion.type = "fail" if definite else "info"
-        except CallError as e:
-            completion.error = [e.code, e.text]
-            completion.statements = e.statements
-            completion.type = "fail" if definite or e.definite else "info"
+        except CallTimeoutError as error:
+            completion.error = str(error)
+            completion.type = "fail" if has_no_effect else "info"
+        except CallError as error:
+            completion.error = [error.code, error.text]
+            completion.statements = error.statements
+            completion.type = "fail" if has_no_effect or error.definite else "info"
         completion.time = self._runtime.now()
         self._recorder.record(completion)
         if self._routing is not None:
             self._routing.completed(thread, completion)
         if self.on_write is not None and completion.type == "ok" and not is_read(op, self._workload):
             self.on_write(completion.node or "")
-        self._done.put((thread, completion))
+        self._completions.put((thread, completion))

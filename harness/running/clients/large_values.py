@@ -16,17 +16,22 @@ from typing import Any
 from nodes.description import Ask, Translate
 
 FIELDS = {"write": ("value",), "cas": ("from", "to")}
-"""type of request -> its fields that hold a register's value"""
+"""In a request of each of these types, these fields hold a register's value."""
 TABS_MAX = 150_000
-"""about the most tabs in a value: each takes two bytes of JSON, and two values must fit in a request"""
+"""A value has at most about this many tabs, as each takes two bytes of JSON, and two values must fit in a request."""
+BYTE_VALUES = 256
 
 
 def with_large_values(translate: Translate | None, size: int, *, is_random: bool = False) -> Translate | None:
     """Return ``translate`` with each value padded to ``size`` characters, or unchanged if ``size`` is 0."""
 
     async def padding(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]:
-        body = body | {name: _padded(body[name], size, is_random) for name in FIELDS.get(body["type"], ())}
-        reply = await (ask(body) if translate is None else translate(ask, read, body))
+        value_fields = FIELDS.get(body["type"], ())
+        body = body | {name: _padded(body[name], size, is_random) for name in value_fields}
+        if translate is None:
+            reply = await ask(body)
+        else:
+            reply = await translate(ask, read, body)
         if body["type"] == "read" and "value" in reply:
             return reply | {"value": _unpadded(reply["value"], size, is_random)}
         return reply
@@ -38,13 +43,19 @@ def _padded(value: object, size: int, is_random: bool) -> str:
     text = json.dumps(value)
     if not is_random:
         return text.ljust(size)
-    tabs = min(128, 256 * TABS_MAX // size)
-    blanks = (b"\t" * tabs).ljust(256)  # translates each byte to a tab or a space
-    return text + shake_128(text.encode()).digest(max(0, size - len(text))).translate(blanks).decode()
+    # Pseudorandom bytes become blanks. Half of all byte values become tabs, or fewer if that would exceed TABS_MAX.
+    tab_values = min(BYTE_VALUES // 2, BYTE_VALUES * TABS_MAX // size)
+    byte_to_blank = (b"\t" * tab_values).ljust(BYTE_VALUES)
+    noise = shake_128(text.encode()).digest(max(0, size - len(text)))
+    return text + noise.translate(byte_to_blank).decode()
 
 
 def _unpadded(value: object, size: int, is_random: bool) -> object:
+    """Return the small value that ``value`` is the padded form of, or ``value`` itself if it is damaged."""
+    if not isinstance(value, str):
+        return value
     with suppress(ValueError):
-        if isinstance(value, str) and _padded(original := json.loads(value), size, is_random) == value:
+        original = json.loads(value)
+        if _padded(original, size, is_random) == value:
             return original
     return value

@@ -21,9 +21,9 @@ from checkers.runs.stats import error_code
 from harness.systems.port import UNAVAILABLE, UNSERVED
 
 REJECTIONS = 5
-"""clients follow once followers have rejected this many operations of one kind, and served none"""
+"""Clients follow the leader once followers have rejected this many operations of one kind, and served none."""
 LOOK_GAP_NS = 100_000_000
-"""While no leader is known, completions cause a look for one only this often, as that reads the traces."""
+"""While no leader is known, it is looked up at most once in this time, because a lookup reads the traces."""
 
 
 class LeaderRouting:
@@ -32,48 +32,53 @@ class LeaderRouting:
     def __init__(self, nodes: tuple[str, ...], leader: Callable[[], str | None]) -> None:
         self._nodes = nodes
         self._leader = leader
-        self._rejected: Counter[str] = Counter()
-        self._served: set[str] = set()
-        self._following = self._final = False
-        self._look_at_ns = 0
+        self._rejected_by_followers: Counter[str] = Counter()
+        self._served_by_followers: set[str] = set()
+        self._following = False
+        self._is_final_phase = False
+        self._next_lookup_ns = 0
         self._away: Collection[str] = ()
-        self._at: dict[int, str] = {}
-        """client -> its node, if it has moved"""
-        self._leaving: set[int] = set()
-        """the clients whose last operation was turned away"""
+        self._moved_to: dict[int, str] = {}
+        """This maps each client that has left its home node to its current node."""
+        self._turned_away: set[int] = set()
+        """The last operation of each of these clients was rejected, or found its node down."""
 
     def node(self, thread: int) -> str:
         """Return the node for the client's next operation."""
         home = self._nodes[thread % len(self._nodes)]
         if not self._following or thread < len(self._nodes):
             return home
-        eager = (thread - len(self._nodes)) % 2 == 0
-        if (eager or self._final or thread in self._leaving) and (leader := self._leader()) in self._nodes:
-            self._at[thread] = leader
-        node = self._at.get(thread, home)
+        follows_at_once = (thread - len(self._nodes)) % 2 == 0
+        if follows_at_once or self._is_final_phase or thread in self._turned_away:
+            leader = self._leader()
+            if leader in self._nodes:
+                self._moved_to[thread] = leader
+        node = self._moved_to.get(thread, home)
         return home if node in self._away else node
 
     def completed(self, thread: int, op: Op) -> None:
         """Learn from the completion of a client's operation."""
         code = error_code(op.error) if op.type == "fail" else None
         if code in (UNAVAILABLE, UNSERVED):
-            self._leaving.add(thread)
+            self._turned_away.add(thread)
         else:
-            self._leaving.discard(thread)
-        is_news = op.f not in self._served and (op.type == "ok" or code == UNAVAILABLE)
-        if self._following or not is_news or op.time < self._look_at_ns:
+            self._turned_away.discard(thread)
+        # The rest finds out whether followers serve this kind of operation, unless that is known already.
+        is_evidence = op.f not in self._served_by_followers and (op.type == "ok" or code == UNAVAILABLE)
+        if self._following or not is_evidence or op.time < self._next_lookup_ns:
             return
         leader = self._leader()
         if leader is None:
-            self._look_at_ns = op.time + LOOK_GAP_NS
-        if leader in (None, op.node):
+            self._next_lookup_ns = op.time + LOOK_GAP_NS
+            return
+        if leader == op.node:
             return
         if op.type == "ok":
-            self._served.add(op.f)
+            self._served_by_followers.add(op.f)
         else:
-            self._rejected[op.f] += 1
-            self._following = self._rejected[op.f] >= REJECTIONS
+            self._rejected_by_followers[op.f] += 1
+            self._following = self._rejected_by_followers[op.f] >= REJECTIONS
 
     def end(self, away: Collection[str]) -> None:
         """Prepare for the final reads: no client stays with a deposed leader, or goes to a node that is ``away``."""
-        self._final, self._away = True, away
+        self._is_final_phase, self._away = True, away

@@ -11,17 +11,23 @@ class RequestNeeds:
 
     def __init__(self, needs: Callable[[Mapping[str, Any]], tuple[str, ...] | None]) -> None:
         self._needs = needs
-        self._of: dict[int, frozenset[str] | None] = {}
-        """index of an invocation -> names of groups or nodes; None: all groups"""
+        self._by_invocation: dict[int, frozenset[str] | None] = {}
+        """This maps an invocation's index to the groups or nodes that it needs, or to None if it needs all groups."""
 
     def add(self, invocation: int, request: Mapping[str, Any]) -> None:
-        known, needed = self._of.get(invocation, frozenset()), self._needs(request)
-        self._of[invocation] = None if known is None or needed is None else known.union(needed)
+        """Add what ``request`` needs to the needs of the operation whose invocation has this index."""
+        known = self._by_invocation.get(invocation, frozenset())
+        needed = self._needs(request)
+        if known is None or needed is None:
+            self._by_invocation[invocation] = None
+        else:
+            self._by_invocation[invocation] = known.union(needed)
 
     def table(self) -> dict[str, list[int]]:
         """Return the checker option ``needs``. It leaves out the operations that need all groups."""
         table: dict[str, list[int]] = {}
-        for invocation, names in self._of.items():
+        for invocation, names in self._by_invocation.items():
             if names:
-                table.setdefault(" ".join(sorted(names)), []).append(invocation)
+                key = " ".join(sorted(names))
+                table.setdefault(key, []).append(invocation)
         return table

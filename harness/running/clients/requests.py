@@ -36,14 +36,17 @@ from workloads.generators.timing import spacing
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
 PAUSE_S = 0.25
-"""seconds between two rounds of final reads, or two attempts at a request of the set-up"""
+"""Two rounds of final reads, or two attempts at a setup request, are this many seconds apart."""
+FINAL_CLIENTS_OF_QUORUM_READS = 2
+"""If each request goes to every node, a short run makes its final reads with this many clients in all."""
 FINAL_CLIENTS_PER_NODE = 4
 """On a real cluster, only so many clients make the final reads, because each of them reads every key."""
 
 
 class IdleTimeout(msgspec.Struct, frozen=True):
-    """A generator that runs ``gen`` until nothing has succeeded for ``limit`` ns. ``since``: when an operation last
-    succeeded.
+    """A generator that runs ``gen`` until nothing has succeeded for ``limit`` ns.
+
+    ``since`` is the time at which an operation last succeeded.
     """
 
     limit: int
@@ -51,8 +54,13 @@ class IdleTimeout(msgspec.Struct, frozen=True):
     gen: Gen
 
     def op(self, ctx: Context) -> Emission:
-        answer = None if ctx.time > self.since + self.limit else self.gen.op(ctx)
-        return None if answer is None else (answer[0], IdleTimeout(self.limit, self.since, answer[1]))
+        if ctx.time > self.since + self.limit:
+            return None
+        emission = self.gen.op(ctx)
+        if emission is None:
+            return None
+        op, rest = emission
+        return op, IdleTimeout(self.limit, self.since, rest)
 
     def update(self, ctx: Context, op: Op) -> Gen:
         since = op.time if op.type == "ok" else self.since
@@ -60,10 +68,11 @@ class IdleTimeout(msgspec.Struct, frozen=True):
 
 
 class Paced(msgspec.Struct, frozen=True):
-    """As ``stagger``, but draws an operation only when it is due, instead of again after each event.
+    """A generator that spaces the operations of ``gen`` by ``gap_ns`` on average, as ``stagger`` does.
 
-    Until then it answers with a mark in the future, which the interpreter discards. So the generators around it must
-    not look into operations, and ``Interpreter.prompt`` gets none.
+    It is cheaper, because it asks ``gen`` only when an operation is due, and not again after each event. Until then
+    it returns a placeholder with a future time, which the interpreter waits for and discards. So the generators
+    around it must not inspect operations, and ``Interpreter.prompt`` gets none from it.
     """
 
     gap_ns: int
@@ -73,12 +82,12 @@ class Paced(msgspec.Struct, frozen=True):
     def op(self, ctx: Context) -> Emission:
         if ctx.time < self.next_ns:
             return mark(self.next_ns, "wake"), self
-        answer = self.gen.op(ctx)
-        if answer is None:
+        emission = self.gen.op(ctx)
+        if emission is None:
             return None
-        op, after = answer
+        op, rest = emission
         next_ns = self.next_ns if op is PENDING else op.time + spacing(self.gap_ns, ctx.stream)
-        return op, Paced(self.gap_ns, after, next_ns)
+        return op, Paced(self.gap_ns, rest, next_ns)
 
     def update(self, ctx: Context, op: Op) -> Gen:
         return Paced(self.gap_ns, self.gen.update(ctx, op), self.next_ns)
@@ -91,11 +100,15 @@ class Round(msgspec.Struct, frozen=True):
     answers: tuple[Op, ...] = ()
 
     def op(self, ctx: Context) -> Emission:
-        answer = self.gen.op(ctx)
-        return None if answer is None else (answer[0], Round(answer[1], self.answers))
+        emission = self.gen.op(ctx)
+        if emission is None:
+            return None
+        op, rest = emission
+        return op, Round(rest, self.answers)
 
     def update(self, ctx: Context, op: Op) -> Gen:
-        return Round(self.gen.update(ctx, op), self.answers if op.type == "invoke" else (*self.answers, op))
+        completions = self.answers if op.type == "invoke" else (*self.answers, op)
+        return Round(self.gen.update(ctx, op), completions)
 
 
 async def set_up(
@@ -110,21 +123,26 @@ async def set_up(
 ) -> None:
     """Send the workload's setup requests, retrying each for up to ``patience_s``.
 
-    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes get no requests. If a node keeps
-    rejecting a request as a follower would, the other nodes get it; at once, if the run's client ``follows_leader``.
-    Raises UsageError if all reject it, or if a node never answers.
+    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes get no requests. If a node rejects
+    a request as a follower would, the request goes to the other nodes. That happens at once if the run's clients
+    follow the leader, and otherwise after ``patience_s``. Raises UsageError if all reject it, or if a node never
+    responds.
     """
+    if workload.setup is None:
+        return
     nodes = tuple(node for node in cluster.nodes[:size] if node not in absent)
-    for node, body in workload.setup(nodes) if workload.setup is not None else ():
+    for node, body in workload.setup(nodes):
         deadline = cluster.now() + int(patience_s * SECOND)
         others = [other for other in nodes if other != node]
         while (error := await _error_of(call, node, body)) is not None:
             responder = getattr(call, "answered_by", None) or node  # a retry goes to another node
             is_late = cluster.now() >= deadline
             is_refusal = isinstance(error, CallError) and error.code == UNAVAILABLE
-            if is_refusal and (follows_leader or is_late) and await _is_served_by_any(call, others, body):
+            may_ask_others = is_refusal and (follows_leader or is_late)
+            if may_ask_others and await _is_served_by_any(call, others, body):
                 break
-            if is_late or (isinstance(error, CallError) and error.code not in (UNAVAILABLE, CRASH)):
+            is_permanent = isinstance(error, CallError) and error.code not in (UNAVAILABLE, CRASH)
+            if is_late or is_permanent:
                 request = f"`{body['type']}` in the setup of {workload.name}"
                 if isinstance(error, CallError):
                     raise UsageError(one_line(_describe_rejection(responder, request, error, follows_leader)))
@@ -139,8 +157,8 @@ async def set_up(
 async def _error_of(call: Call, node: str, body: dict[str, Any]) -> CallError | CallTimeoutError | None:
     try:
         await call(node, body)
-    except (CallError, CallTimeoutError) as e:
-        return e
+    except (CallError, CallTimeoutError) as error:
+        return error
     return None
 
 
@@ -171,12 +189,12 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
             try:
                 if await is_set_up(node, call):
                     break
-            except (CallError, CallTimeoutError) as e:
-                if (
-                    isinstance(e, CallError)
-                    and (e.definite or e.code == UNANSWERED)
-                    and e.code not in ANSWERS
-                ):
+            except CallTimeoutError:
+                pass
+            except CallError as error:
+                # The codes in ``ANSWERS``, such as "key does not exist", mean that the data may still arrive.
+                is_rejected = error.definite or error.code == UNANSWERED
+                if is_rejected and error.code not in ANSWERS:
                     break
             await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
 
@@ -198,9 +216,9 @@ async def settle(
         return
     deadline = agree_by(subject, runtime, quiet_until_ns)
     while runtime.now() < deadline:
-        read = await interpreter.run(Round(final(subject, runtime, away)))
-        assert isinstance(read, Round)
-        if agree(read.answers):
+        completed_round = await interpreter.run(Round(final(subject, runtime, away)))
+        assert isinstance(completed_round, Round)
+        if agree(completed_round.answers):
             return
         await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
 
@@ -209,38 +227,50 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     """Return the operation generator for the main phase."""
     spec = subject.spec
     if spec.operations:
-        return script((asked for asked in spec.operations if not asked.final), runtime.now())
-    gap_ns, burst = int(SECOND / spec.rate), BURST.of(spec)
+        return script((invocation for invocation in spec.operations if not invocation.final), runtime.now())
+    gap_ns = int(SECOND / spec.rate)
+    burst = BURST.of(spec)
     gen = subject.workload.generator(subject.workload_options)
-    gen = gen if spec.simulated else anticipating(gen)
+    if not spec.simulated:
+        gen = anticipating(gen)
     if burst > 1:
         return bursts(burst, burst * gap_ns, gen)
-    return stagger(gap_ns, gen) if spec.simulated or spec.drivers else Paced(gap_ns, gen)
+    if spec.simulated or spec.drivers:
+        return stagger(gap_ns, gen)
+    return Paced(gap_ns, gen)
 
 
 def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen:
     """Return the operation generator for the final reads. None goes to the nodes that stay ``away``."""
     if subject.spec.operations:
-        return script((asked for asked in subject.spec.operations if asked.final), runtime.now())
+        return script(
+            (invocation for invocation in subject.spec.operations if invocation.final), runtime.now()
+        )
     assert subject.workload.final is not None
-    gen: Gen = _avoiding(away, subject, subject.workload.final(subject.workload_options))
+    gen: Gen = _on_final_clients(away, subject, subject.workload.final(subject.workload_options))
     return IdleTimeout(final_reads_ns(subject), runtime.now(), gen)
 
 
-def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
-    """Restrict ``gen`` to the clients of the nodes that remain. Clients change nodes only if none of these has one,
-    because a session's guarantees may hold at one node only.
+def _on_final_clients(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
+    """Restrict ``gen`` to the clients that make the final reads, none of which belongs to a node that is ``away``.
+
+    Clients are moved to another node only if no remaining node has a client, because a session's guarantees may
+    hold at one node only.
     """
     nodes = subject.served
     remaining = [node for node in nodes if node not in away]
-    spec = subject.spec
-    most = spec.clients() if spec.simulated else FINAL_CLIENTS_PER_NODE * len(remaining)
-    if not remaining or not (away or spec.short_ns or most < spec.clients()):
+    if not remaining:
         return gen
-    usable = [t for t in range(spec.clients()) if nodes[t % len(nodes)] not in away]
-    # A short run needs one client per node, or two in all if each request goes to every node.
-    asks_all = subject.sut.answers(spec.nodes) > 1
-    threads = frozenset(usable[: 2 if asks_all else len(remaining)] if spec.short_ns else usable[:most])
+    spec = subject.spec
+    if spec.short_ns:
+        asks_all_nodes = subject.sut.answers(spec.nodes) > 1
+        threads_max = FINAL_CLIENTS_OF_QUORUM_READS if asks_all_nodes else len(remaining)
+    else:
+        threads_max = spec.clients() if spec.simulated else FINAL_CLIENTS_PER_NODE * len(remaining)
+        if not away and threads_max >= spec.clients():
+            return gen
+    usable = [thread for thread in range(spec.clients()) if nodes[thread % len(nodes)] not in away]
+    threads = frozenset(usable[:threads_max])
     if threads:
         return on_threads(threads.__contains__, gen)
     return map_ops(lambda op: msgspec.structs.replace(op, node=remaining[0]), gen)
@@ -253,17 +283,21 @@ def agree(answers: Sequence[Op]) -> bool:
     """
     seen: dict[tuple[str, bytes], Any] = {}
     for op in answers:
-        value = _bag(op.value)
-        if op.type != "ok" and not refused(op.error):
-            return False
-        if op.type == "ok" and seen.setdefault((op.f, canonical(op.key)), value) != value:
+        if op.type == "ok":
+            value = _unordered(op.value)
+            first_value = seen.setdefault((op.f, canonical(op.key)), value)
+            if value != first_value:
+                return False
+        elif not refused(op.error):
             return False
     return bool(seen)
 
 
-def _bag(value: Any) -> Any:
+def _unordered(value: Any) -> Any:
+    """Return a form of ``value`` that compares equal to that of the same list in another order."""
     return sorted(map(canonical, value)) if isinstance(value, list) else canonical(value)
 
 
 def is_written(op: Op, reads: frozenset[str]) -> bool:
+    """Return whether ``op`` completes a request that is not a read, and that the system has served."""
     return is_served(op) and not only_reads(op, reads)

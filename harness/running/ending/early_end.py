@@ -19,20 +19,22 @@ from harness.running.clients.client_threads import Interpreter
 from workloads.generators import Context, Emission, Gen
 
 POLLS = 4
-"""how often in a recovery time the end is considered, and a write is sent"""
+"""In each recovery time, the nodes are polled this many times, and a write may be sent with each poll."""
 OVERDUE = 3
-"""for how many recovery times requests go on after the longest allowance has passed"""
+"""Requests go on for this many recovery times after the longest allowance has passed."""
 BACKLOG = 50
-"""for how many recovery times the final reads wait for replicas that are still receiving updates"""
+"""The final reads wait at most this many recovery times for replicas that are still receiving updates."""
 
 
 class ClusterWithPositions(Cluster, Protocol):
+    """A simulated cluster, which can tell how far each replica has got."""
+
     positions: Mapping[tuple[str, str], int]
-    """(kind of trace event, node) -> how far the running node has got, such as its commit index"""
+    """This maps a kind of trace event and a running node to that node's position, such as its commit index."""
     core: Container[str]
-    """the nodes that replicate the log"""
+    """These nodes replicate the log."""
     replicated_ns: int | None
-    """when a ``status`` event last showed that a replica had gained updates"""
+    """At this time, a ``status`` event last showed that a replica had gained updates."""
 
 
 class EarlyEnd:
@@ -41,13 +43,14 @@ class EarlyEnd:
     def __init__(self, reads: frozenset[str]) -> None:
         self.over = False
         self.threads: Collection[int] | None = None
-        """after the last heal, the clients of the nodes that remain"""
+        """After the last heal, only these client threads get operations. Until then it is None, and all do."""
         self._reads = reads
-        self._served = False
+        self._has_served_write = False
 
     def completed(self, op: Op) -> None:
+        """Note whether this operation is a write that was served after the last heal."""
         if self.threads is not None and op.f not in self._reads and answers(op):
-            self._served = True
+            self._has_served_write = True
 
     async def wait(
         self,
@@ -61,28 +64,45 @@ class EarlyEnd:
         that.
         """
         self.threads = interpreter.threads_of(nodes)
+        allowance_in_recoveries = allowance_ns // recovery_ns + 1
+        polls_to_catch_up = POLLS * (OVERDUE + allowance_in_recoveries)
+        # Elections may fail several times by bad luck, so the first write gets a longer allowance.
+        polls_to_serve = POLLS * (OVERDUE + CONTESTED * allowance_in_recoveries) if nodes else 0
         goal: dict[str, int] | None = None
-        allowed = allowance_ns // recovery_ns + 1
-        for poll in range(POLLS * (OVERDUE + CONTESTED * allowed) if nodes else 0):
-            if goal is not None and poll >= POLLS * (OVERDUE + allowed):
-                break  # only elections get the longer allowance
-            reached = [(kind, at) for (kind, node), at in cluster.positions.items() if node in nodes]
-            if self._served and cluster.leader() not in (None, *nodes):
-                break  # a half-connected leader need not reach every node
-            if goal is None and self._served:
-                goal = dict(sorted(reached))
-            if goal is not None and all(
-                cluster.positions.get((kind, node), 0) >= at
-                for kind, at in goal.items()
-                for node in nodes
-                if kind == "status" or node in cluster.core
-            ):
+        for poll in range(polls_to_serve):
+            if goal is not None and poll >= polls_to_catch_up:
                 break
+            if self._has_served_write and cluster.leader() not in (None, *nodes):
+                break  # The leader is half-connected, so it need not reach every node.
+            if goal is None and self._has_served_write:
+                goal = _furthest_positions(cluster, nodes)
+            if goal is not None and _have_reached(cluster, nodes, goal):
+                break
+            # Once a write was served, the nodes get the first recovery time to catch up without further writes.
             if goal is None or poll >= POLLS:
                 interpreter.prompt(nodes[poll % len(nodes)], read=False)
             await cluster.sleep_until(cluster.now() + recovery_ns // POLLS)
         self.over = True
         interpreter.wake()
+
+
+def _furthest_positions(cluster: ClusterWithPositions, nodes: list[str]) -> dict[str, int]:
+    """Return, for each kind of position, the highest that any of ``nodes`` has reached."""
+    furthest: dict[str, int] = {}
+    for (kind, node), position in cluster.positions.items():
+        if node in nodes:
+            furthest[kind] = max(position, furthest.get(kind, position))
+    return furthest
+
+
+def _have_reached(cluster: ClusterWithPositions, nodes: list[str], goal: dict[str, int]) -> bool:
+    """Return whether all ``nodes`` are at the positions in ``goal``. Those outside the core have only ``status``."""
+    for kind, position in goal.items():
+        for node in nodes:
+            has_position = kind == "status" or node in cluster.core
+            if has_position and cluster.positions.get((kind, node), 0) < position:
+                return False
+    return True
 
 
 async def await_backlog(cluster: ClusterWithPositions, recovery_ns: int) -> None:
@@ -105,11 +125,15 @@ class UntilWell(msgspec.Struct, frozen=True):
     def op(self, ctx: Context) -> Emission:
         if self.end.over:
             return None
-        if (threads := self.end.threads) is not None:
+        threads = self.end.threads
+        if threads is not None:
             free = tuple(thread for thread in ctx.free if thread in threads)
             ctx = Context(ctx.time, ctx.threads, free, ctx.processes, ctx.stream, ctx.asked)
-        answer = self.gen.op(ctx)
-        return None if answer is None else (answer[0], UntilWell(self.end, answer[1]))
+        emission = self.gen.op(ctx)
+        if emission is None:
+            return None
+        op, rest = emission
+        return op, UntilWell(self.end, rest)
 
     def update(self, ctx: Context, op: Op) -> Gen:
         self.end.completed(op)

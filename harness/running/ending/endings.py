@@ -1,4 +1,4 @@
-"""How a run gets from its main phase to its final reads: after fixed times, or as soon as the system is well."""
+"""How a run gets from its main phase to its final reads: after fixed times, or once the system has recovered."""
 
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ from workloads.generators import Gen, time_limit
 
 
 class Probed(Protocol):
+    """A cluster of third-party programs, whose state the harness learns by probing them."""
+
     def is_settled(self, gone: Container[str]) -> bool:
         """Return whether the nodes that are not ``gone`` are ready and, if they have roles, exactly one leads."""
 
@@ -36,7 +38,7 @@ class Ending:
         self._cluster = cluster
         self._ledger = ledger
         self.quiet_until_ns = 0
-        """when the whole quiet period is over, even if the run did not wait for that"""
+        """The whole quiet period is over at this time, even if the run does not wait that long."""
 
     def limited(self, main: Gen) -> Gen:
         """Return the operations of ``main`` up to the end of the main phase."""
@@ -50,19 +52,19 @@ class Ending:
         return away(recorded_faults(self._ledger.faults))
 
     async def rest(self) -> None:
-        """Wait for the quiet period to pass. Its part beyond ``spec.quiet`` is only for a system that is not well."""
+        """Wait for the quiet period to pass. A recovered third-party system waits only for ``spec.quiet``."""
         planned, cluster = self._planned, self._cluster
         self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
-        repeats_reads = not (
-            planned.spec.operations or planned.spec.drivers or "settle_s" in planned.sut.stated
-        )
+        is_generated = not (planned.spec.operations or planned.spec.drivers)
+        # Ending early is safe only if the final reads will be repeated until the nodes agree.
+        repeats_reads = is_generated and "settle_s" not in planned.sut.stated
         if planned.sut.is_probed and repeats_reads:
             await self._rest_for(planned.spec.quiet)
-            if self._is_well():
+            if self._has_recovered():
                 return
         await cluster.rest_until(self.quiet_until_ns)
 
-    def _is_well(self) -> bool:
+    def _has_recovered(self) -> bool:
         """Return whether a write has succeeded since the last fault, and the nodes report nothing unsettled."""
         reads = self._planned.workload.reads
         has_served = any(is_written(op, reads) for op in self._ledger.since_last_fault)
@@ -82,9 +84,13 @@ class WaitingEnding(Ending):
     def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
         super().__init__(planned, cluster, ledger)
         self._end_ns: int | None = None
+        """The main phase ends at this time. It is None until the last fault has healed."""
 
     def limited(self, main: Gen) -> Gen:
-        return Until(lambda: self._end_ns is not None and self._cluster.now() >= self._end_ns, main)
+        return Until(self._is_over, main)
+
+    def _is_over(self) -> bool:
+        return self._end_ns is not None and self._cluster.now() >= self._end_ns
 
     async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
         self._end_ns = limit_ns
@@ -94,52 +100,63 @@ class WaitingEnding(Ending):
 class ShortEnding(Ending):
     """The ending of a short run (option ``short``), which watches the replicas instead of waiting for fixed times.
 
-    If the run's operations are written down, they say when its main phase ends.
+    If the run has a list of operations, its main phase ends with the last of them.
     """
 
     def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> None:
         super().__init__(planned, cluster, ledger)
-        self._simulated = cast("ClusterWithPositions", cluster)  # ``short_ns`` is 0 in any other environment
-        self._early = None if planned.spec.operations else EarlyEnd(reads)
+        self._simulated_cluster = cast(
+            "ClusterWithPositions", cluster
+        )  # ``short_ns`` is 0 in any other environment
+        self._early_end = None if planned.spec.operations else EarlyEnd(reads)
 
     def limited(self, main: Gen) -> Gen:
-        return main if self._early is None else UntilWell(self._early, main)
+        return main if self._early_end is None else UntilWell(self._early_end, main)
 
     async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
-        if self._early is None:
+        if self._early_end is None:
             return
         await self._cluster.sleep_until(limit_ns)
         nodes = remaining(self._cluster, self._ledger)
         allowance_ns = int(allowance_s(self._planned) * SECOND)
-        await self._early.wait(self._simulated, interpreter, nodes, self._planned.spec.short_ns, allowance_ns)
+        await self._early_end.wait(
+            self._simulated_cluster, interpreter, nodes, self._planned.spec.short_ns, allowance_ns
+        )
 
     def gone(self) -> frozenset[str]:
-        """Include the spares, on which the few final requests are not spent."""
-        return super().gone() | set(self._cluster.nodes).difference(remaining(self._cluster, self._ledger))
+        """Return the nodes that get no more requests. These include spares, as a short run has few final requests."""
+        serving = remaining(self._cluster, self._ledger)
+        return super().gone() | set(self._cluster.nodes).difference(serving)
 
     async def rest(self) -> None:
-        await self._rest_for(quiet_s(self._planned) if self._early is None else settle_s(self._planned))
-        await await_backlog(self._simulated, self._planned.spec.short_ns)
+        # After an early end, the system has recovered already, and its replicas only have to settle.
+        rest_s = quiet_s(self._planned) if self._early_end is None else settle_s(self._planned)
+        await self._rest_for(rest_s)
+        await await_backlog(self._simulated_cluster, self._planned.spec.short_ns)
 
     async def await_recovery(self, gone: frozenset[str]) -> None:
         """Do nothing, because the run has waited in its main phase."""
 
 
 def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
-    """Return what the faults of a real cluster wait for: long enough to prove an outage."""
+    """Return the wait for a write that precedes faults on a real cluster, or None if no fault waits for one.
+
+    The wait is long enough to prove an outage if no write succeeds.
+    """
     spec = planned.spec
     if spec.simulated or spec.operations or planned.sut.is_application:
         return None
     if not any(fault.waits_for_service for fault in planned.schedule.faults):
         return None
     if any(fault.after_write or fault.until_write for fault in planned.schedule.faults):
-        # The heal would end the outage, and nodes that say they are not ready have three allowances.
+        # These faults wait while another is active, whose heal would end the outage. Nodes that report that they
+        # are not ready get three allowances, so the usual two would prove nothing.
         return AwaitedWrite(reads, 2 * write_patience_ns(planned))
     return AwaitedWrite(reads, write_patience_ns(planned))
 
 
 def _upgrades_in_real_time(planned: Plan) -> bool:
-    """No step of an upgrade is skipped, so with slow starts the last ones come after the time limit."""
+    """Return whether real nodes are upgraded. No step is skipped, so some may come after the time limit."""
     is_upgraded = any(is_upgrade(fault.family) for fault in planned.schedule.faults)
     return is_upgraded and not (planned.spec.simulated or planned.spec.operations)
 
@@ -156,12 +173,11 @@ def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[
 def remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
     """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
     faults = recorded_faults(ledger.faults)
-    logs = (
-        fault.evidence.get(log, ())
-        for fault in faults
-        if fault.family == "membership"
-        for log in ("changes", "undone")
-    )
-    members = cluster.members if all(map(UNFINISHED.isdisjoint, logs)) else cluster.nodes
+    steps: list[str] = []
+    for fault in faults:
+        if fault.family == "membership":
+            steps += fault.evidence.get("changes", ())
+            steps += fault.evidence.get("undone", ())
+    members = cluster.members if UNFINISHED.isdisjoint(steps) else cluster.nodes
     gone = away(faults)
     return [node for node in members if node not in gone]

@@ -1,7 +1,7 @@
 """Keeps a run from ending before failing requests have had the allowance to recover (docs/liveness.md).
 
-Nothing happens here unless requests failed, and were not served again after the last fault, or the final reads
-lack acknowledged writes.
+The allowance is the time that the liveness checkers give a system to recover. A run waits only in two cases:
+requests have failed and were not served again after the last fault, or the final reads lack acknowledged writes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from checkers import registry as checkers
 from checkers.history import NEMESIS, Op
 from checkers.liveness.outages import OVERDUE_MIN
 from checkers.liveness.quorums import CONTESTED, STEPS
-from checkers.liveness.service import is_served
+from checkers.liveness.service import Failure, Streak, is_served
 from checkers.liveness.streaks import Streaks
 from checkers.record import Record
 from harness.planning.checker_options import options_of
@@ -40,8 +40,13 @@ class _UntilWritten(msgspec.Struct, frozen=True):
     is_over: bool = False
 
     def op(self, ctx: Context) -> Emission:
-        answer = None if self.is_over else self.gen.op(ctx)
-        return None if answer is None else (answer[0], _UntilWritten(self.reads, answer[1]))
+        if self.is_over:
+            return None
+        emission = self.gen.op(ctx)
+        if emission is None:
+            return None
+        op, rest = emission
+        return op, _UntilWritten(self.reads, rest)
 
     def update(self, ctx: Context, op: Op) -> Gen:
         is_over = self.is_over or is_written(op, self.reads)
@@ -56,7 +61,7 @@ def write_patience_ns(planned: Plan) -> int:
 async def retry_writes(
     planned: Plan, runtime: Runtime, ledger: Ledger, interpreter: Interpreter, main: Gen
 ) -> None:
-    """Resume the generator ``main`` if requests failed after the last write, and that was before the last fault.
+    """Resume the generator ``main`` if no write has succeeded since the last fault, and requests have been failing.
 
     The final requests only read, so a system that comes back read-only would otherwise pass.
     """
@@ -66,16 +71,16 @@ async def retry_writes(
     since_written = takewhile(lambda op: not is_written(op, reads), reversed(ledger.ops))
     if all(op.process == NEMESIS or op.type == "invoke" or is_served(op) for op in since_written):
         return
-    due = ledger.last_fault_ns + write_patience_ns(planned)
-    if runtime.now() < due:
-        await interpreter.run(time_limit(due - runtime.now(), _UntilWritten(reads, main)))
+    due_ns = ledger.last_fault_ns + write_patience_ns(planned)
+    if runtime.now() < due_ns:
+        await interpreter.run(time_limit(due_ns - runtime.now(), _UntilWritten(reads, main)))
 
 
 async def await_allowance(planned: Plan, runtime: Runtime, ledger: Ledger, gone: Collection[str]) -> None:
     """Delay the final requests until the allowance has passed, if the main phase ended in failures."""
-    due = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
-    if runtime.now() < due and _unserved(planned, ledger, gone, narrow=False):
-        await runtime.sleep_until(due)
+    due_ns = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
+    if runtime.now() < due_ns and _unserved(planned, ledger, gone, narrow=False):
+        await runtime.sleep_until(due_ns)
 
 
 async def repeat_failed_reads(
@@ -90,27 +95,35 @@ async def repeat_failed_reads(
 
     ``unready`` holds the nodes that are not ready at present. They get as long as ``catch-up`` gives them.
     """
-    allowance, begin, final = int(allowance_s(planned) * SECOND), runtime.now(), ledger.faults[-1].index
-    clients, overdue, counted_from = planned.spec.clients(), 0, begin
-    while overdue < OVERDUE_MIN:
+    allowance_ns = int(allowance_s(planned) * SECOND)
+    began_ns = runtime.now()
+    final_phase_index = ledger.faults[
+        -1
+    ].index  # The last op of the nemesis marks the start of the final phase.
+    clients = planned.spec.clients()
+    allowance_began_ns = began_ns
+    overdue_rounds = 0
+    while overdue_rounds < OVERDUE_MIN:
         reads = [
             op
             for op in _unserved(planned, ledger, gone, narrow=True)
-            if op.index > final and op.f in planned.workload.reads
+            if op.index > final_phase_index and op.f in planned.workload.reads
         ]
         if not reads:
             return
-        await runtime.sleep_until(runtime.now() + allowance // STEPS)
-        if not set(gone).issuperset(unready):
-            counted_from = min(runtime.now(), begin + (CONTESTED - 1) * allowance)
-        overdue += runtime.now() > counted_from + allowance
-        again = (
+        await runtime.sleep_until(runtime.now() + allowance_ns // STEPS)
+        # While a node is not ready, the allowance starts anew, for up to ``CONTESTED`` allowances in all.
+        if any(node not in gone for node in unready):
+            allowance_began_ns = min(runtime.now(), began_ns + (CONTESTED - 1) * allowance_ns)
+        if runtime.now() > allowance_began_ns + allowance_ns:
+            overdue_rounds += 1
+        repeated = (
             Invocation(
                 at_us=0, client=int(op.process) % clients, f=op.f, key=op.key, value=op.value, node=op.node
             )
             for op in reads[:clients]
         )
-        await interpreter.run(script(again, runtime.now()))
+        await interpreter.run(script(repeated, runtime.now()))
 
 
 async def repeat_lagging_reads(
@@ -124,59 +137,77 @@ async def repeat_lagging_reads(
     """Repeat the final reads, at growing intervals for up to ``agree_s``, while they lack acknowledged writes."""
     if planned.workload.final is None:
         return
-    deadline = requests.agree_by(planned, runtime, quiet_until_ns)
-    pause = int(requests.PAUSE_S * SECOND)
-    while runtime.now() < deadline and any(_lags(planned, ledger, name) for name in planned.checkers):
-        await runtime.sleep_until(min(deadline, runtime.now() + pause))
+    deadline_ns = requests.agree_by(planned, runtime, quiet_until_ns)
+    pause_ns = int(requests.PAUSE_S * SECOND)
+    while runtime.now() < deadline_ns and any(_lags(planned, ledger, name) for name in planned.checkers):
+        await runtime.sleep_until(min(deadline_ns, runtime.now() + pause_ns))
         await interpreter.run(requests.final(planned, runtime, gone))
-        pause *= 2
+        pause_ns *= 2
 
 
 def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
-    """Return whether all that the checker finds so far may be due to a lagging replica."""
-    lagging = {declared.name for declared in checkers.describe(checker).anomalies if declared.lagging}
-    if not lagging:
+    """Return whether the checker finds anomalies so far, and a lagging replica could explain all of them."""
+    lag_types = {declared.name for declared in checkers.describe(checker).anomalies if declared.lagging}
+    if not lag_types:
         return False
     try:
         result = checkers.create(checker).check(Record(ledger.ops, options=options_of(planned)))
     except ValueError:  # the run's own check reports a malformed history
         return False
     # A read that is known to have been stale stays a violation, however long the run waits.
-    may_heal = (anomaly.type in lagging and anomaly.facts.kind != "stale" for anomaly in result.anomalies)
+    may_heal = (anomaly.type in lag_types and anomaly.facts.kind != "stale" for anomaly in result.anomalies)
     return bool(result.anomalies) and all(may_heal)
 
 
 def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:
     """Return an invocation for each node and key whose requests have been failing since they were last served.
 
-    ``narrow``: also for a key that fails at one node only.
+    With ``narrow``, a key that fails at only one node counts too. Failures of whole nodes come before those of keys.
     """
     ops = ledger.since_last_fault
     if all(op.type == "invoke" or is_served(op) for op in ops):
         return []
     options = {**role_options(planned.sut.roles), "read_operations": planned.workload.reads}
-    streaks, pending, failed = Streaks(options, 0), dict[int | str, Op](), dict[int, Op]()
+    streaks = Streaks(options, allowance=0)
+    pending: dict[int | str, Op] = {}
+    failed_invocations: dict[int, Op] = {}
     for op in ops:
         if op.type == "invoke":
             pending[op.process] = op
-        elif (invoke := pending.pop(op.process, None)) is None or invoke.node in gone:
             continue
-        elif is_served(op):
+        invoke = pending.pop(op.process, None)
+        if invoke is None or invoke.node in gone:
+            continue
+        if is_served(op):
             streaks.succeeded(invoke, op)
         else:
             streaks.failed(invoke, op)
-            failed[invoke.index] = invoke
-    latest = {
-        (streak.kind, failure.node, streak.key): failure.op
-        for streak in streaks.all()
-        if not streak.is_narrow or (narrow and None not in (streak.node, streak.key))
-        for failure in streak.failures
-        # A backup may reject everything, as long as another node serves.
-        if streak.is_open
-        and (streak.node or failure.others >= 0 or (streak.since < 0 and streak.key is None))
-    }
-    return [failed[index] for index in dict.fromkeys(latest[place] for place in sorted(latest, key=_is_key))]
+            failed_invocations[invoke.index] = invoke
+    return [failed_invocations[index] for index in _latest_failures(streaks, narrow=narrow)]
 
 
-def _is_key(place: tuple[str, str, object]) -> bool:
-    return place[2] is not None
+def _latest_failures(streaks: Streaks, *, narrow: bool) -> list[int]:
+    """Return the index of the last failed invocation for each kind of request, node and key that is still failing."""
+    of_nodes: dict[tuple[str, str], int] = {}
+    of_keys: dict[tuple[str, str, object], int] = {}
+    for streak in streaks.all():
+        is_one_key_at_one_node = streak.node is not None and streak.key is not None
+        is_wanted = not streak.is_narrow or (narrow and is_one_key_at_one_node)
+        if not (streak.is_open and is_wanted):
+            continue
+        for failure in streak.failures:
+            if not _may_be_outage(streak, failure):
+                continue
+            if streak.key is None:
+                of_nodes[streak.kind, failure.node] = failure.op
+            else:
+                of_keys[streak.kind, failure.node, streak.key] = failure.op
+    return list(dict.fromkeys([*of_nodes.values(), *of_keys.values()]))
+
+
+def _may_be_outage(streak: Streak, failure: Failure) -> bool:
+    """Return whether a failure counts. A backup may reject everything, as long as another node serves."""
+    if streak.node:
+        return True
+    is_nothing_served = streak.since < 0 and streak.key is None
+    return failure.others >= 0 or is_nothing_served

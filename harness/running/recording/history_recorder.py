@@ -7,7 +7,7 @@ from pathlib import Path
 from checkers.history import NEMESIS, Op, encode
 
 FLUSH_GAP_NS = 100_000_000
-"""Under load, the least time between two flushes. A flush of every line would slow the clients down."""
+"""Under load, two flushes are at least this far apart. A flush of every line would slow the clients down."""
 
 
 class Recorder:
@@ -21,7 +21,7 @@ class Recorder:
         self.path = path
         self.ops: list[Op] = []
         self._unbuffered = unbuffered
-        self._flush_at = 0
+        self._next_flush_ns = 0
         self._file = path.open("wb") if path is not None else None
 
     def record(self, op: Op) -> Op:
@@ -29,8 +29,8 @@ class Recorder:
         self.ops.append(op)
         if self._file is not None:
             self._file.write(encode(op))
-            if self._unbuffered and (op.time >= self._flush_at or op.process == NEMESIS):
-                self._flush_at = op.time + FLUSH_GAP_NS
+            if self._unbuffered and (op.time >= self._next_flush_ns or op.process == NEMESIS):
+                self._next_flush_ns = op.time + FLUSH_GAP_NS
                 self._file.flush()
         return op
 

@@ -30,54 +30,58 @@ class Ledger:
 
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
-        self._sums = array("L")
+        self._checksums = array("L")
         self.ops: list[Op] = []
         self.faults: list[Op] = []
-        """ops of the nemesis"""
+        """These are the ops of the nemesis, which mark faults and phases."""
         self.requests = 0
-        """how many operations the clients have invoked"""
+        """The clients have invoked this many operations."""
         self.last_fault_ns = 0
+        """A fault last began or ended at this time. Faults that cannot disturb the service do not count."""
         self.since_last_fault: list[Op] = []
-        """the ops of clients since a fault last began or ended"""
+        """The clients have recorded these ops since ``last_fault_ns``."""
 
     def __len__(self) -> int:
-        return len(self._sums)
+        return len(self._checksums)
 
     def record(self, op: Op) -> Op:
-        op.index = len(self._sums)
-        self._sums.append(crc32(encode(op)))
+        op.index = len(self._checksums)
+        self._checksums.append(crc32(encode(op)))
         if op.process != NEMESIS:
             self.since_last_fault.append(op)
-            self.requests += op.type == "invoke"
+            if op.type == "invoke":
+                self.requests += 1
         self._sink.record(op)
         self.ops.append(op)
         return op
 
     def nemesis(self, time: int, f: str, value: dict[str, Any]) -> Op:
         """Record a fault-injection event in the history, as an ``info`` operation."""
-        op = self.record(Op(-1, time, NEMESIS, "info", f, value=value))
+        op = self.record(Op(index=-1, time=time, process=NEMESIS, type="info", f=f, value=value))
         self.faults.append(op)
         if value.get("phase") in ("start", "stop") and f not in HARMLESS:
-            self.last_fault_ns, self.since_last_fault = time, []
+            self.last_fault_ns = time
+            self.since_last_fault = []
         return op
 
     def discrepancy(self, ops: Sequence[Op], path: Path | None) -> str:
         """Return an error message if ``ops`` or the history file at ``path`` do not match the checksums, else ""."""
-        in_file = ""
         if path is not None:
             with path.open("rb") as file:
-                in_file = _differs(self._sums, array("L", map(crc32, file)), f"{path.name}, line {{}}")
-        return in_file or _differs(
-            self._sums, array("L", (crc32(encode(op)) for op in ops)), "in-memory history, op {}"
-        )
-
-
-def _differs(handed: array[int], found: array[int], place: str) -> str:
-    if handed == found:
+                file_sums = array("L", map(crc32, file))
+            if file_sums != self._checksums:
+                return _describe_mismatch(self._checksums, file_sums, f"{path.name}, line")
+        memory_sums = array("L", (crc32(encode(op)) for op in ops))
+        if memory_sums != self._checksums:
+            return _describe_mismatch(self._checksums, memory_sums, "in-memory history, op")
         return ""
-    pairs = enumerate(zip_longest(handed, found), 1)
-    number = next(n for n, (one, other) in pairs if one != other)
+
+
+def _describe_mismatch(expected: array[int], found: array[int], place: str) -> str:
+    """Describe the first difference between two lists of checksums. Its number, counted from 1, follows ``place``."""
+    matches = [expected_sum == found_sum for expected_sum, found_sum in zip_longest(expected, found)]
+    number = matches.index(False) + 1
     return (
-        f"{place.format(number)}: this operation does not match what was recorded "
-        f"({len(handed)} operations recorded, {len(found)} found)"
+        f"{place} {number}: this operation does not match what was recorded "
+        f"({len(expected)} operations recorded, {len(found)} found)"
     )

@@ -6,7 +6,6 @@ import mmap
 import os
 import time
 from contextlib import suppress
-from operator import sub
 from pathlib import Path
 from threading import Event, Thread
 from types import TracebackType
@@ -18,12 +17,23 @@ import psutil
 from splitbrain_io.platforms import is_linux
 
 SAMPLE_S = 1.0
+"""The processes are sampled at this interval."""
 STARVED = 0.25
-"""a run was starved in a second if one of its processes spent this share of it waiting for a CPU"""
-STARVED_MIN_S, STARVED_MIN_SHARE = 3.0, 0.25
-"""for how long, and for which share of its time, a run must have been starved for its summary to say so"""
-PARENT, CPU_TICKS = 1, slice(11, 13)
-"""fields of /proc/PID/stat, counted from 0 after the name"""
+"""A run was starved during a sample if one of its processes spent this share of the time waiting for a CPU."""
+STARVED_MIN_S = 3.0
+"""A run's summary mentions starvation only if it lasted for at least this long."""
+STARVED_MIN_SHARE = 0.25
+"""A run's summary mentions starvation only if it lasted for at least this share of the run."""
+PARENT = 1
+"""This field of /proc/PID/stat, counted from 0 after the process's name, is its parent's id."""
+CPU_TICKS = slice(11, 13)
+"""These fields of /proc/PID/stat are the clock ticks that the process has spent in user mode and in the kernel."""
+INIT_PID = 1
+MEGABYTE = 1024 * 1024
+DIVISOR_MIN_S = 0.001
+"""A measured duration is raised to this before it is divided by, because it may be zero."""
+MARK_PARTS = 3
+"""This many directories at the end of a run's path are enough to recognize it."""
 CGROUP = Path("/sys/fs/cgroup")
 
 
@@ -42,7 +52,7 @@ class Use(msgspec.Struct, frozen=True):
     contention: float = 0.0
     idle: float | None = None
     starved_s: float = 0.0
-    """for how many of its seconds it was starved"""
+    """The run was starved for this many seconds in all."""
 
     @property
     def is_starved(self) -> bool:
@@ -52,7 +62,7 @@ class Use(msgspec.Struct, frozen=True):
     @property
     def load(self) -> float:
         """The mean number of CPUs in use."""
-        return self.cpu_s / max(self.elapsed_s, 0.001)
+        return self.cpu_s / max(self.elapsed_s, DIVISOR_MIN_S)
 
 
 class _Reading(NamedTuple):
@@ -71,22 +81,26 @@ class ResourceMeter:
     """
 
     def __init__(self, mark: str, *, has_containers: bool = True) -> None:
-        self._adopters = None if has_containers else {1, *(one.pid for one in psutil.Process().parents())}
-        """the processes that may become the parent of a daemon; None: any process may be the run's"""
+        self._adopters: set[int] | None = None
+        """Only these processes can adopt a daemon of the run. It is None if a process with any parent may be ours."""
+        if not has_containers:
+            self._adopters = {INIT_PID, *(ancestor.pid for ancestor in psutil.Process().parents())}
         self.use = Use(0.0, 0.0, 0)
         self._mark = mark.encode()
         self._is_ours = {os.getpid(): True}
-        self._last: dict[int, _Reading] = {}
-        self._cpu_s = self._starved = 0.0
+        self._last_readings: dict[int, _Reading] = {}
+        self._cpu_s = 0.0
+        self._starved_share_max = 0.0
         self._starved_s = 0.0
         self._peak_bytes = 0
         self._over = Event()
         self._thread = Thread(target=self._watch, daemon=True, name="splitbrain-meter")
 
     def __enter__(self) -> Self:
-        self._last = self._readings()
-        self._began, self._reaped_s = time.monotonic(), reaped_cpu_s()
-        self._scheduled = _scheduled_s("thread-self")
+        self._last_readings = self._readings()
+        self._began = time.monotonic()
+        self._reaped_s = reaped_cpu_s()
+        self._ran_before_s, self._waited_before_s = _scheduled_s("thread-self")
         self._idle_s = idle_s()
         self._thread.start()
         return self
@@ -98,18 +112,20 @@ class ResourceMeter:
         self._thread.join()
         # Samples miss short-lived processes, and the kernel's account misses those that others wait for.
         cpu_s = max(self._cpu_s, reaped_cpu_s() - self._reaped_s)
-        elapsed_s, memory_mb = time.monotonic() - self._began, self._peak_bytes >> 20
-        ran_s, waited_s = map(sub, _scheduled_s("thread-self"), self._scheduled)
-        starved, contention = round(min(1.0, self._starved), 3), round(waited_s / max(ran_s, 0.001), 3)
-        idle = round((idle_s() - self._idle_s) / max(elapsed_s, 0.001), 3) if self._idle_s else None
+        elapsed_s = time.monotonic() - self._began
+        ran_s, waited_s = _scheduled_s("thread-self")
+        contention = (waited_s - self._waited_before_s) / max(ran_s - self._ran_before_s, DIVISOR_MIN_S)
+        idle_cpus = None
+        if self._idle_s:
+            idle_cpus = round((idle_s() - self._idle_s) / max(elapsed_s, DIVISOR_MIN_S), 3)
         self.use = Use(
-            round(elapsed_s, 3),
-            round(cpu_s, 3),
-            memory_mb,
-            starved,
-            contention,
-            idle,
-            round(self._starved_s, 3),
+            elapsed_s=round(elapsed_s, 3),
+            cpu_s=round(cpu_s, 3),
+            memory_mb=self._peak_bytes // MEGABYTE,
+            starved=round(min(1.0, self._starved_share_max), 3),
+            contention=round(contention, 3),
+            idle=idle_cpus,
+            starved_s=round(self._starved_s, 3),
         )
 
     def starvation(self) -> dict[str, int]:
@@ -121,53 +137,66 @@ class ResourceMeter:
     def _watch(self) -> None:
         sampled = time.monotonic()
         while not self._over.wait(SAMPLE_S):
-            readings, now = self._readings(), time.monotonic()
-            waited_s = now - sampled - SAMPLE_S  # this thread is late if the whole machine stalls
+            readings = self._readings()
+            now = time.monotonic()
+            interval_s = now - sampled
+            waited_s = interval_s - SAMPLE_S  # this thread is late if the whole machine stalls
             for pid, reading in readings.items():
-                last = self._last.get(pid, _Reading(0.0, 0.0, 0, 0))
+                last = self._last_readings.get(pid, _Reading(0.0, 0.0, 0, 0))
                 self._cpu_s += max(0.0, reading.cpu_s - last.cpu_s)
                 waited_s = max(waited_s, reading.waited_s - last.waited_s)
-            self._starved = max(self._starved, waited_s / (now - sampled))
-            self._starved_s += now - sampled if waited_s >= STARVED * (now - sampled) else 0.0
-            shared = max((reading.shared_bytes for reading in readings.values()), default=0)
-            self._peak_bytes = max(self._peak_bytes, shared + sum(r.private_bytes for r in readings.values()))
-            self._last, sampled = readings, now
+            self._starved_share_max = max(self._starved_share_max, waited_s / interval_s)
+            if waited_s >= STARVED * interval_s:
+                self._starved_s += interval_s
+            # Shared memory is counted only once, as the largest amount that any of the processes has.
+            shared_bytes = max((reading.shared_bytes for reading in readings.values()), default=0)
+            private_bytes = sum(reading.private_bytes for reading in readings.values())
+            self._peak_bytes = max(self._peak_bytes, shared_bytes + private_bytes)
+            self._last_readings = readings
+            sampled = now
 
     def _readings(self) -> dict[int, _Reading]:
         pids = psutil.pids() if is_linux() else []
-        found = {}
+        readings = {}
         for pid in pids:
             try:
                 if self._belongs(pid):
-                    found[pid] = _read(pid)
+                    readings[pid] = _read(pid)
             except (OSError, ValueError, IndexError):  # the process has just exited
                 continue
         self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
-        return found
+        return readings
 
     def _belongs(self, pid: int) -> bool:
         if pid not in self._is_ours:
             parent = int(_stat(pid)[PARENT])
-            is_child = parent > 1 and self._belongs(parent)
+            is_child = parent > INIT_PID and self._belongs(parent)
             may_be_marked = self._adopters is None or parent in self._adopters
             self._is_ours[pid] = is_child or (may_be_marked and self._is_marked(pid))
         return self._is_ours[pid]
 
     def _is_marked(self, pid: int) -> bool:
-        def has(whose: int | str, name: str) -> bool:
+        """Return whether the process's command line, environment or own mounts mention the run's directory."""
+
+        def mentions_run(task: int | str, name: str) -> bool:
             with suppress(OSError):
-                return self._mark in _proc(whose, name)
+                return self._mark in _proc(task, name)
             return False
 
-        if has(pid, "cmdline") or has(pid, "environ"):
+        if mentions_run(pid, "cmdline") or mentions_run(pid, "environ"):
             return True
         # A mount that this process sees too is the machine's, not a container's.
-        return not _shares_mounts(pid) and has(pid, "mountinfo") and not has("self", "mountinfo")
+        return (
+            not _shares_mounts(pid)
+            and mentions_run(pid, "mountinfo")
+            and not mentions_run("self", "mountinfo")
+        )
 
 
 def mark_of(folder: Path) -> str:
     """Return the part of a run's path by which a ``ResourceMeter`` recognizes its processes."""
-    return "/".join(folder.absolute().parts[1:][-3:])
+    _root, *names = folder.absolute().parts
+    return "/".join(names[-MARK_PARTS:])
 
 
 def _proc(task: int | str, name: str) -> bytes:
@@ -177,7 +206,9 @@ def _proc(task: int | str, name: str) -> bytes:
 
 
 def _stat(pid: int) -> list[bytes]:
-    return _proc(pid, "stat").rpartition(b")")[2].split()
+    """Return the fields of /proc/PID/stat after the process's name, which is in parentheses and may hold spaces."""
+    _, _, after_name = _proc(pid, "stat").rpartition(b")")
+    return after_name.split()
 
 
 def _shares_mounts(pid: int) -> bool:
@@ -188,7 +219,9 @@ def _shares_mounts(pid: int) -> bool:
 
 def _read(pid: int) -> _Reading:
     cpu_s = sum(map(int, _stat(pid)[CPU_TICKS])) / os.sysconf("SC_CLK_TCK")
-    resident, shared = (int(pages) * mmap.PAGESIZE for pages in _proc(pid, "statm").split()[1:3])
+    _size, resident_pages, shared_pages, *_others = _proc(pid, "statm").split()
+    resident = int(resident_pages) * mmap.PAGESIZE
+    shared = int(shared_pages) * mmap.PAGESIZE
     _, waited_s = _scheduled_s(pid)
     return _Reading(cpu_s, waited_s, resident - shared, shared)
 
@@ -214,21 +247,24 @@ def idle_s() -> float:
 
 def reaped_cpu_s() -> float:
     """Return the CPU time of this process and of the children for which it has waited."""
-    return sum(os.times()[:4])
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system
 
 
 def cores() -> float:
     """Return the number of CPUs that this process may use, within its container's quota."""
-    found = float(len(os.sched_getaffinity(0)) if is_linux() else os.cpu_count() or 1)
+    cpus: float = float(os.cpu_count() or 1)
+    if is_linux():
+        cpus = float(len(os.sched_getaffinity(0)))
     with suppress(OSError, ValueError):
         quota, period = (CGROUP / "cpu.max").read_text().split()
-        found = min(found, int(quota) / int(period))
-    return found
+        cpus = min(cpus, int(quota) / int(period))
+    return cpus
 
 
 def free_memory_mb() -> int:
     """Return the memory that is available, within this process's container's limit."""
-    found: int = psutil.virtual_memory().available >> 20
+    free_mb: int = psutil.virtual_memory().available // MEGABYTE
     with suppress(OSError, ValueError):
-        found = min(found, int((CGROUP / "memory.max").read_text()) >> 20)
-    return found
+        free_mb = min(free_mb, int((CGROUP / "memory.max").read_text()) // MEGABYTE)
+    return free_mb

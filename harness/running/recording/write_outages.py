@@ -12,26 +12,32 @@ from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 
 REMOVING = frozenset({"kill", "power-loss", "pause", "partition"})
-"""the fault types that take nodes away from the others"""
+"""These fault types take nodes away from the others."""
 
 
 def outages_s(subject: Subject, history: Sequence[Op]) -> dict[str, float]:
     """Return the longest failover and the longest recovery from a lost quorum, each only if the run had one.
 
-    A failover lasts from the start of a fault on no more nodes than may fail. A recovery lasts from the end of a
-    greater fault, during which no write succeeded. Both end when a write that began later is acknowledged.
+    A fault that leaves a quorum causes a failover, which is measured from the fault's start. For any other fault,
+    the recovery is measured from its end, unless a write succeeded before. Both last until a write that began
+    later is acknowledged.
     """
     reads = subject.workload.reads
-    writes = Service((one for one in operations(history) if one.f not in reads), Ending.OK)
-    found: dict[str, float] = {}
+    writes = Service((operation for operation in operations(history) if operation.f not in reads), Ending.OK)
+    longest_s: dict[str, float] = {}
     for fault in faults(history):
         if fault.family not in REMOVING or fault.start is None:
             continue
-        name, since = "failover_s", fault.start.time
-        if not 0 < len(fault.targets) <= subject.may_fail(subject.spec.nodes):
-            if fault.stop is None or (writes.resumed(since) or 0) < fault.stop.time:
+        leaves_quorum = 0 < len(fault.targets) <= subject.may_fail(subject.spec.nodes)
+        if leaves_quorum:
+            name, since_ns = "failover_s", fault.start.time
+        else:
+            first_write_ns = writes.resumed(fault.start.time)
+            if fault.stop is None or first_write_ns is None or first_write_ns < fault.stop.time:
                 continue
-            name, since = "quorum_recovery_s", fault.stop.time
-        if (done := writes.resumed(since)) is not None:
-            found[name] = max(found.get(name, 0.0), round((done - since) / SECOND, 6))
-    return found
+            name, since_ns = "quorum_recovery_s", fault.stop.time
+        resumed_ns = writes.resumed(since_ns)
+        if resumed_ns is not None:
+            outage_s = round((resumed_ns - since_ns) / SECOND, 6)
+            longest_s[name] = max(longest_s.get(name, 0.0), outage_s)
+    return longest_s
