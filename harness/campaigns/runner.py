@@ -317,7 +317,7 @@ class CampaignRunner:
     def _next_job_for_worker(self, remote: WorkerPool | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
         spec = self._peek_real_spec()
-        if spec is None or spec.env == "ssh":
+        if spec is None or spec.traits.has_remote_hosts:
             return None
         if self._urgent_doubtful_run() is not None:
             return None

@@ -162,7 +162,7 @@ def make(job: Job, directory: Path) -> Entry:
     if spec.simulated:
         outcome = execute(spec, directory, report=False)
     else:
-        cut_off.sleep(0.0 if spec.env == "vm" else job.delay_s)  # a guest cannot be starved
+        cut_off.sleep(job.delay_s if spec.traits.can_starve else 0.0)
         campaign_directory = Path(job.folder.removesuffix(job.relative))
         points_file = tally_file(campaign_directory, spec.system)
         cpu_before_s = reaped_cpu_s()
