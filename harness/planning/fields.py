@@ -1,4 +1,4 @@
-"""From the fields that a user states to the specification of a run (``resolve``), and back (``fields_of``).
+"""Turns the fields that a user states into the specification of a run (``resolve``), and back (``fields_of``).
 
 The command line, Python and campaigns all call ``resolve``. Their defaults differ only as ``EntryPoint`` says.
 """
@@ -29,12 +29,12 @@ from nodes.systems import SYSTEMS
 from workloads import drivers
 
 Fields = Mapping[str, object]
-"""fields of ``RunSpec`` as a user writes them: names, numbers, and lists and mappings of those"""
+"""These are fields of ``RunSpec`` as a user writes them: names, numbers, and lists and mappings of those"""
 
 FAULTY_NODES_MIN = 3
-"""A smaller cluster does not get the faults of its system's defaults, as it tolerates none."""
+"""A cluster with fewer nodes than this tolerates no fault, so it does not get its system's default faults."""
 NAME_LISTS = ("nemesis", "checkers")
-"""the fields for which a comma-separated text may stand in place of a list"""
+"""For these fields, a comma-separated text may stand in place of a list."""
 HUNT_FIELDS = (
     *HUNT_FLAGS,
     "invariants",
@@ -45,19 +45,20 @@ HUNT_FIELDS = (
     "histories",
     "transport",
 )
-"""the fields that can be stated for a hunt. It chooses the others for each run"""
+"""These fields can be stated for a hunt. The hunt chooses the others for each run."""
 NOT_REPEATED = ("format", "name", "groups")
-"""the fields that ``fields_of`` leaves out: they do not affect the run, or its system determines them"""
+"""``fields_of`` leaves these fields out, because they do not affect the run or because its system determines them."""
 
 
 class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
-    """Which defaults a way of starting runs applies to the fields that are not stated.
+    """The defaults that one way of starting runs applies to the fields that a user does not state.
 
-    The differences were released. Removing one would change the runs of existing commands, programs and campaigns.
+    Each attribute turns on the default that its comment describes. The entry points were released with these
+    differences, so removing one would change the runs of existing commands, programs and campaigns.
     """
 
     chooses_env: bool = True
-    """A system that cannot be simulated runs as processes. Otherwise ``env`` is ``sim``, and it is rejected."""
+    """A system that cannot be simulated runs as processes. Without this default, such a run is rejected."""
     fits_workload: bool = True
     """A system that ``register`` does not fit gets a workload that does."""
     fits_pace: bool = True
@@ -77,16 +78,17 @@ class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
 
 
 TEST = EntryPoint(adds_long_fault=True, fits_recovery=True, system_defaults=True)
-"""``splitbrain test``"""
+"""``splitbrain test`` applies these defaults."""
 PYTHON = EntryPoint()
-"""``splitbrain.run``, the Hypothesis strategies, and commands that need only a base for their own runs"""
+"""``splitbrain.run``, the Hypothesis strategies, and commands that derive their own runs apply these defaults."""
 HUNT = EntryPoint(fits_workload=False, implies_upgrade=False)
-"""a hunt, from the command line or Python. It chooses workloads and faults itself"""
+"""A hunt applies these defaults, because it chooses workloads and faults itself."""
 CAMPAIGN = EntryPoint(chooses_env=False, fits_long_fault=False, adds_long_fault=True)
+"""A campaign applies these defaults to the runs that are expected to be valid."""
 EXPECTED_UNDER_FAULTS = replace(CAMPAIGN, adds_long_fault=False)
-"""a campaign's runs with ``expect: invalid`` and faults. They look for a failure, and vouch for no availability"""
+"""A campaign's runs with ``expect: invalid`` and faults get no long fault, as they do not test availability."""
 EXPECTED_FAILURE = replace(CAMPAIGN, fits_workload=False)
-"""a campaign's runs with ``expect: invalid`` and no faults. They expect the failure of an unfitting workload"""
+"""A campaign's runs with ``expect: invalid`` and no faults keep an unfitting workload, which is meant to fail."""
 EXACT = EntryPoint(
     chooses_env=False,
     fits_workload=False,
@@ -95,7 +97,7 @@ EXACT = EntryPoint(
     fits_schedule=False,
     implies_upgrade=False,
 )
-"""``splitbrain test --exact``: only the defaults of ``RunSpec``"""
+"""``splitbrain test --exact`` applies only the defaults of ``RunSpec``."""
 
 
 def resolve(fields: Fields, entry: EntryPoint, command: str = "") -> RunSpec:
@@ -109,22 +111,25 @@ def resolve(fields: Fields, entry: EntryPoint, command: str = "") -> RunSpec:
 def resolve_with_system(
     fields: Fields, entry: EntryPoint, command: str = ""
 ) -> tuple[RunSpec, SystemUnderTest]:
-    """Return what ``resolve`` does, and the run's system."""
-    spec = functions.with_compose_settings(pinned(_decoded(fields, command)))
+    """Return the specification that ``resolve`` returns, together with the run's system."""
+    spec = _decoded(fields, command)
+    spec = functions.with_compose_settings(pinned(spec))
     sut = under_test(spec)
     stated = set(fields)
     if entry.system_defaults:
-        own = _system_defaults(spec, stated, sut)
-        typed = _decoded(own, command)
-        spec = replace(spec, **{name: getattr(typed, name) for name in own})
-        stated |= own.keys()
+        defaults = _system_defaults(spec, stated, sut)
+        decoded_defaults = _decoded(defaults, command)
+        spec = replace(spec, **{name: getattr(decoded_defaults, name) for name in defaults})
+        stated |= defaults.keys()
     if entry.chooses_env and "env" not in stated and not sut.can_simulate:
         spec.env = "process"  # unless the system's ``run_defaults`` name another
     has_open_length = "time_limit" not in stated
     if entry.fits_long_fault and has_open_length and spec.nemesis and long_fault.dispensable(sut):
         spec.time_limit = long_fault.TIME_LIMIT_S
     spec = with_groups(spec, stated, sut)
-    spec = functions.with_functions(spec, stated if entry.fits_pace else RunSpec.__struct_fields__, sut)
+    # ``with_functions`` changes no field that counts as stated.
+    fixed_fields = stated if entry.fits_pace else RunSpec.__struct_fields__
+    spec = functions.with_functions(spec, fixed_fields, sut)
     if entry.fits_workload:
         spec = with_fitting_workload(spec, stated, sut)
     if entry.fits_recovery and has_open_length and spec.recovery_s is not None:
@@ -133,15 +138,17 @@ def resolve_with_system(
         spec.time_limit = max(spec.time_limit, schedule_s(spec.faults))
     if entry.adds_long_fault and "long_fault" not in stated:
         spec.long_fault = long_fault.is_optional(spec)
-    return (with_upgrade(spec) if entry.implies_upgrade else spec), sut
+    if entry.implies_upgrade:
+        spec = with_upgrade(spec)
+    return spec, sut
 
 
 def fields_of(spec: RunSpec) -> dict[str, object]:
     """Return fields that ``resolve`` turns into ``spec`` again, except for its name. No user's file is run.
 
-    They are those that differ from the defaults of ``RunSpec``, and those for which an entry point may have another.
-    That suffices at every entry point, except that ``TEST`` may add node settings, and that only
-    ``EXACT`` and ``HUNT`` take ``upgrade_from`` without its fault.
+    A field is included if it differs from the default of ``RunSpec``, or if some entry point has another default
+    for it. Two entry points may still change the run: ``TEST`` may add node settings, and all but ``EXACT`` and
+    ``HUNT`` add the fault ``upgrade`` to a run with ``upgrade_from``.
     """
     needed = {"system", "workload", "time_limit", "seed", "env"}
     if spec.bin is not None:
@@ -155,7 +162,7 @@ def fields_of(spec: RunSpec) -> dict[str, object]:
     if long_fault.is_optional(spec):
         needed.add("long_fault")
     else:
-        spec = replace(spec, long_fault=False)  # it has no effect, as in a shrunk run
+        spec = replace(spec, long_fault=False)  # The setting has no effect on this run, so it is left out.
     defaults = msgspec.to_builtins(RunSpec())
     return {
         name: value
@@ -167,14 +174,16 @@ def fields_of(spec: RunSpec) -> dict[str, object]:
 def command_of(spec: RunSpec, schedule: str | None = None) -> str:
     """Return the ``splitbrain test`` command that makes this run. ``schedule`` is a file that has its ``faults``."""
     fields = fields_of(spec)
-    own = []
-    if schedule is not None and fields.pop("faults", None):
-        own.append(Argument("--schedule", schedule))
+    extra_arguments = []
+    if schedule is not None:
+        faults = fields.pop("faults", None)
+        if faults:
+            extra_arguments.append(Argument("--schedule", schedule))
     if _needs_exact(spec):
-        own.append(Argument("--exact"))
+        extra_arguments.append(Argument("--exact"))
     elif fields.get("long_fault"):
         del fields["long_fault"]  # the command's default
-    return command_line(["test"], [*arguments(fields), *own])
+    return command_line(["test"], [*arguments(fields), *extra_arguments])
 
 
 def _needs_exact(spec: RunSpec) -> bool:
@@ -196,7 +205,9 @@ def _needs_exact(spec: RunSpec) -> bool:
 def split_names(text: str) -> list[str]:
     """Split ``partition,kill`` into a list; an empty text or ``none`` means no names."""
     names = [part.strip() for part in text.split(",")]
-    return [] if names in ([""], ["none"]) else names
+    if names in ([""], ["none"]):
+        return []
+    return names
 
 
 def with_lists(fields: Fields) -> dict[str, object]:
@@ -204,10 +215,12 @@ def with_lists(fields: Fields) -> dict[str, object]:
     if "faults" in fields:
         with as_usage_error(MalformedScheduleError):
             fields = {**fields, "faults": with_plain_parameters(fields["faults"])}
-    return {
-        name: split_names(value) if name in NAME_LISTS and isinstance(value, str) else value
-        for name, value in fields.items()
-    }
+    converted = dict(fields)
+    for name in NAME_LISTS:
+        value = fields.get(name)
+        if isinstance(value, str):
+            converted[name] = split_names(value)
+    return converted
 
 
 def _decoded(fields: Fields, command: str) -> RunSpec:
@@ -216,13 +229,8 @@ def _decoded(fields: Fields, command: str) -> RunSpec:
     for name, value in fields.items():
         try:
             decode({name: value}, RunSpec, "", known)
-        except UsageError as e:
-            problem = str(e).removeprefix(": ")
-            if command and name in (HUNT_FLAGS if command == "hunt" else FLAGS):
-                what = problem.partition(": ")[2] or problem
-                got = "" if what.startswith("unknown") else f", got {value!r}"
-                problem = f"{FLAGS[name].name}: {what}{got}"
-            raise UsageError(f"{command}: {problem}" if command else problem) from e
+        except UsageError as error:
+            raise UsageError(_describe_bad_field(name, value, error, command)) from error
     spec = decode(fields, RunSpec, command, known)
     if "" in spec.nemesis:
         where = f"{command}: --nemesis" if command else "nemesis"
@@ -232,19 +240,35 @@ def _decoded(fields: Fields, command: str) -> RunSpec:
     return spec
 
 
+def _describe_bad_field(name: str, value: object, error: UsageError, command: str) -> str:
+    """Reword the error of decoding one field. If the ``command`` has a flag for that field, name the flag."""
+    problem = str(error).removeprefix(": ")
+    if not command:
+        return problem
+    flags = HUNT_FLAGS if command == "hunt" else FLAGS
+    if name not in flags:
+        return f"{command}: {problem}"
+    _field, _, reason = problem.partition(": ")
+    if not reason:
+        reason = problem
+    if not reason.startswith("unknown"):  # Such a reason quotes the value already.
+        reason += f", got {value!r}"
+    return f"{command}: {FLAGS[name].name}: {reason}"
+
+
 def _system_defaults(spec: RunSpec, stated: set[str], sut: SystemUnderTest) -> dict[str, Any]:
     """Return the fields that the system's own ``defaults`` add to a run."""
-    own: dict[str, Any] = {}
+    added: dict[str, Any] = {}
     if "workload" not in stated and not (spec.checks or spec.functions):
-        own["workload"] = sut.defaults.get("workload") or default_workload(sut)
+        added["workload"] = sut.defaults.get("workload") or default_workload(sut)
     config = spec.options.get("config", {})
     if "config" in sut.defaults and isinstance(config, dict):
-        own["options"] = {**spec.options, "config": {**sut.defaults["config"], **config}}
+        added["options"] = {**spec.options, "config": {**sut.defaults["config"], **config}}
     says_nothing_of_faults = (
         stated.isdisjoint(("nemesis", "faults", "time_limit"))
         and spec.heal == "all"
         and not spec.upgrade_from
     )
     if says_nothing_of_faults and spec.nodes >= FAULTY_NODES_MIN:
-        own["faults"] = sut.defaults.get("faults", [])
-    return own
+        added["faults"] = sut.defaults.get("faults", [])
+    return added

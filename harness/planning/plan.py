@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
-from itertools import chain
 from pathlib import Path
 from typing import Any, get_args
 
@@ -26,7 +26,7 @@ from harness.planning.maintenance import is_maintenance, maintenance_faults, wit
 from harness.planning.node_settings import check_node_settings
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
-from harness.planning.random_streams import Streams
+from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import check_rounds
 from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, RunSpec
 from harness.planning.stated_durations import FAULTY_PERCENT, with_room
@@ -62,16 +62,23 @@ class Plan(Subject, kw_only=True):
 
     environment: Environment
     nemesis: list[str] = msgspec.field(default_factory=list)
-    """The fault families used in this run: all those in the specification, or a random subset with ``swarm``."""
+    """The run uses these fault types: all those in the specification, or a random subset with ``swarm``."""
     schedule: Schedule = Schedule()
     points_file: Path | None = None
-    """The file through which the run's sweeps share the crash points that they have tried with other runs."""
+    """Through this file, the run's sweeps tell other runs which crash points they have tried."""
 
 
 REDRAWS = 20
-"""How often a schedule is drawn again if it lacks a fault family of the run, or a fault on named nodes."""
+"""A schedule that lacks one of the requested faults is generated again at most this many times."""
 SPARES = (1, 3)
-"""Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
+"""A run that has membership faults but does not set ``spares`` gets a random number of them in this range."""
+BEFORE_LONG_FAULT_PERCENT = 90
+"""Other faults end within this part of the time before the long fault, so that their nodes are back by then."""
+COMPARED_NODES_MIN = 2
+"""Permanent faults leave this many nodes if they can, so that replicas can still be compared."""
+MORE_NODES = 4
+"""An error suggests a larger cluster if this many more nodes would tolerate a failure."""
+MS_PER_S = 1000
 
 
 def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
@@ -83,15 +90,15 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
         check_schedule(planned, schedule)
     elif spec.faults:
         schedule = Schedule(faults=spec.faults)
-    if schedule is not None:
+    if schedule is None:
+        planned.nemesis, schedule = _planned_faults(planned, planned.streams, spec.swarm)
+    else:
         if planned.sut.groups:
             schedule = Schedule(faults=[with_nodes(fault, planned.places) for fault in schedule.faults])
         planned.nemesis = sorted({fault.family for fault in schedule.faults})
-    else:
-        planned.nemesis, schedule = _planned_faults(planned, planned.streams, spec.swarm)
     planned.schedule = schedule
     planned.families = {fault.family: nemeses.get(fault.family) for fault in schedule.faults}
-    planned.interfaces = frozenset(chain.from_iterable(map(_interfaces, schedule.faults)))
+    planned.interfaces = frozenset(interface for fault in schedule.faults for interface in _interfaces(fault))
     return planned
 
 
@@ -107,6 +114,7 @@ def check_spec(spec: RunSpec) -> None:
 
 
 def is_valid(spec: RunSpec) -> bool:
+    """Return whether a run can be planned from the specification."""
     try:
         checked(spec)
     except UsageError:
@@ -146,8 +154,9 @@ def checked(spec: RunSpec) -> Plan:
     check_options(spec, planned.workload)
     if spec.simulated:
         check_node_settings(spec, planned.sut)
-    with as_usage_error(ValueError, "nemesis: "):
-        if not spec.faults:
+    if not spec.faults:
+        # Generate a schedule and discard it, to find out whether the faults are possible on these nodes.
+        with as_usage_error(ValueError, "nemesis: "):
             _planned_faults(planned, Streams(spec.seed), swarm=0)
     return planned
 
@@ -156,7 +165,8 @@ def looked_up(spec: RunSpec) -> Plan:
     """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
     spec = with_compose_settings(pinned(spec))
     sut = under_test(spec)
-    spec = with_functions(spec, (), sut) if spec.checks else spec
+    if spec.checks:
+        spec = with_functions(spec, (), sut)
     with as_usage_error(ValueError, "workload: "):
         workload = workload_for(spec, workloads.get(spec.workload))
     spec = with_groups(spec, sut=sut)
@@ -177,16 +187,22 @@ def looked_up(spec: RunSpec) -> Plan:
 
 def _with_spares(spec: RunSpec) -> RunSpec:
     """Pick a seed-dependent number of spare nodes if ``spec`` has membership faults but does not set ``spares``."""
-    if spec.spares is not None or all(name.partition(":")[0] != MEMBERSHIP for name in spec.disturbances()):
+    if spec.spares is not None or not _has_membership_fault(spec.disturbances()):
         return spec
-    return msgspec.structs.replace(spec, spares=Streams(spec.seed).stream("spares").between(*SPARES))
+    spares = Streams(spec.seed).stream("spares").between(*SPARES)
+    return msgspec.structs.replace(spec, spares=spares)
+
+
+def _has_membership_fault(names: Iterable[str]) -> bool:
+    """Return whether one of these faults, each written as ``type`` or ``type:variant``, changes the membership."""
+    return any(name.partition(":")[0] == MEMBERSHIP for name in names)
 
 
 def _check_spares(planned: Plan) -> None:
     """Raise UsageError if ``spec.spares`` conflicts with the nemesis, the system or the environment."""
     spec = planned.spec
     if not spec.spares:
-        if spec.spares == 0 and any(name.partition(":")[0] == MEMBERSHIP for name in spec.nemesis):
+        if spec.spares == 0 and _has_membership_fault(spec.nemesis):
             raise UsageError(f"spares: nemesis {MEMBERSHIP!r} needs at least 1 spare node, got 0")
     elif planned.membership is None:
         raise UsageError(
@@ -206,7 +222,9 @@ def _check_groups(planned: Plan) -> None:
         raise UsageError(
             f"system: {spec.system}: groups cannot be combined with `helpers`, `membership` or spares"
         )
-    for group in sut.groups if sut.protocol else ():
+    if not sut.protocol:
+        return
+    for group in sut.groups:
         if group.command is not None or group.ports is not None or group.ready is not None:
             raise UsageError(
                 f"system: {spec.system}: group {group.name!r}: `command`, `ports` and `ready` are for programs; "
@@ -216,22 +234,25 @@ def _check_groups(planned: Plan) -> None:
 
 def _check_declarations(system: System) -> None:
     """Raise UsageError for a declaration that would never be checked."""
-    if any(isinstance(one, Declaration) for one in system.step_invariants):
+    if any(isinstance(invariant, Declaration) for invariant in system.step_invariants):
         raise UsageError("step_invariants: expected classes; declarations belong in `invariants`")
-    declarations = [one for one in system.invariants if isinstance(one, Declaration)]
-    for declaration in declarations:
-        groups = [group.name for group in system.groups]
-        messages = [
-            "Reply",
-            *(kind.__name__ for kind in get_args(system.messages) or [system.messages] if kind),
-        ]
-        unknown = [("message", name, messages) for name in declaration.told_by if name not in messages]
-        if declaration.group is not None and declaration.group not in groups:
-            unknown.append(("group", declaration.group, groups))
-        for what, name, known in unknown:
-            raise UsageError(
-                f"invariants: {declaration.__name__}: unknown {what} {name!r}{nearest(name, known)}"
-            )
+    for invariant in system.invariants:
+        if isinstance(invariant, Declaration):
+            _check_declared_names(invariant, system)
+
+
+def _check_declared_names(declaration: Declaration, system: System) -> None:
+    """Raise UsageError if a declaration names a message or a group that the system does not have."""
+    place = f"invariants: {declaration.__name__}"
+    # ``messages`` is a union of classes, a single class, or None.
+    message_types = get_args(system.messages) or [system.messages]
+    messages = ["Reply", *(message_type.__name__ for message_type in message_types if message_type)]
+    for name in declaration.told_by:
+        if name not in messages:
+            raise UsageError(f"{place}: unknown message {name!r}{nearest(name, messages)}")
+    groups = [group.name for group in system.groups]
+    if declaration.group is not None and declaration.group not in groups:
+        raise UsageError(f"{place}: unknown group {declaration.group!r}{nearest(declaration.group, groups)}")
 
 
 def _check_system(subject: Subject) -> None:
@@ -253,18 +274,29 @@ def _check_system(subject: Subject) -> None:
         )
     if spec.bin is not None:
         return
-    named, name = subject.sut.workloads, subject.workload.name
-    if (
-        named
-        and name not in named
-        and workloads.ALIASES.get(spec.workload, spec.workload) in workloads.names()
-    ):
-        raise UsageError(
-            f"workload: {name!r} is not among the `workloads` of {spec.system}: {', '.join(named)}"
-        )
-    asked = subject.workload_options
-    spared = {request for request, less in subject.workload.spare.items() if less.items() <= asked.items()}
-    missing = sorted(set(subject.workload.requests) - subject.sut.requests - spared)
+    _check_requests(subject)
+    if system is not None:
+        _check_protocol(subject, system)
+
+
+def _check_requests(subject: Subject) -> None:
+    """Raise UsageError if the system does not support the workload, or one of the requests that it sends."""
+    spec = subject.spec
+    supported = subject.sut.workloads
+    name = subject.workload.name
+    if supported and name not in supported:
+        is_registered = workloads.ALIASES.get(spec.workload, spec.workload) in workloads.names()
+        if is_registered:  # A system cannot be expected to list a workload from a user's file.
+            raise UsageError(
+                f"workload: {name!r} is not among the `workloads` of {spec.system}: {', '.join(supported)}"
+            )
+    # The workload does not send an optional request if all the options that turn it off are set.
+    turned_off = {
+        request
+        for request, off_options in subject.workload.spare.items()
+        if off_options.items() <= subject.workload_options.items()
+    }
+    missing = sorted(set(subject.workload.requests) - subject.sut.requests - turned_off)
     if missing and subject.sut.is_application:
         raise UsageError(
             f"workload: {spec.workload!r} needs a client file; name it with --option 'compose={{client: FILE}}'"
@@ -276,24 +308,30 @@ def _check_system(subject: Subject) -> None:
             f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "
             f"support; supported requests: {', '.join(sorted(subject.sut.requests))} (its `requests` can list more)"
         )
-    if system is None:
-        return
+
+
+def _check_protocol(subject: Subject, system: System) -> None:
+    """Raise UsageError if a protocol lists an unknown monitor, or rejects the run's configuration."""
+    spec = subject.spec
     for name in system.monitors:
         if not checkers.is_built_in(name) and name not in checkers.names():
             hint = nearest(name, checkers.names())
             raise UsageError(
                 f"system: {spec.system!r} lists the monitor {name!r}, which is not a known checker{hint}"
             )
+    spares = spec.node_names()[spec.nodes :]
     with as_usage_error(ValueError, "options.config: "):
-        system.check(spec.bug, subject.config, spec.member_names(), spec.node_names()[spec.nodes :])
+        system.check(spec.bug, subject.config, spec.member_names(), spares)
 
 
 def _check_assertions(planned: Plan) -> None:
-    """Raise UsageError if the run has checks that Python has emptied, so that they would always pass."""
+    """Raise UsageError if the run relies on ``assert`` statements, but Python's -O has removed them."""
     spec, sut = planned.spec, planned.sut
     has_invariants = spec.simulated and (sut.invariants or sut.step_invariants)
-    if has_invariants or spec.functions:
-        assertions.require(f"this run's {'invariants' if has_invariants else 'drivers and checks'}")
+    if has_invariants:
+        assertions.require("this run's invariants")
+    elif spec.functions:
+        assertions.require("this run's drivers and checks")
 
 
 def _check_versions(planned: Plan) -> None:
@@ -310,45 +348,47 @@ def _check_versions(planned: Plan) -> None:
             raise UsageError(
                 f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim` or `process`"
             )
-    if (old := upgraded_from(spec)) is not None:
-        old_settings(spec, old)
+    old = upgraded_from(spec)
+    if old is not None:
+        old_settings(spec, old)  # This raises UsageError if the old version cannot use the run's settings.
 
 
 def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -> dict[str, Any]:
     """Return the workload options, with defaults adapted to the system.
 
-    Optional requests that the system does not support are disabled, and leases are made to outlast the system's
-    recovery time.
+    Optional requests that the system does not support are turned off, and extra ones that it supports are turned
+    on. Leases are made to outlast the system's recovery time.
     """
     given = spec.options.get("workload", {})
     if not isinstance(given, dict):
         return {}  # ``check_options`` reports the error
     stated_s = sut.adapter.recovery_s if sut.adapter is not None else None
-    less: dict[str, Any] = {**outlasting(workload.options, spec.recovery_s or stated_s or 0.0)}
+    recovery_s = spec.recovery_s or stated_s or 0.0
+    defaults: dict[str, Any] = dict(outlasting(workload.options, recovery_s))
     for request, options in workload.spare.items():
         if spec.bin is None and request not in sut.requests:
-            less |= options
+            defaults |= options
     for requests, options in workload.extras.items():
         if sut.requests.issuperset(requests):
-            less |= options
-    return {**less, **given}
+            defaults |= options
+    return {**defaults, **given}
 
 
 def _check_nemesis(planned: Plan) -> None:
     """Raise UsageError for a fault family that is unknown or unsupported in this environment."""
     for name in planned.spec.nemesis:
         with as_usage_error(ValueError, "nemesis: "):
-            found, shape, *_ = aim(name, planned.places)
+            family, shape, *_ = aim(name, planned.places)
         if shape is not None and needs_leader(shape) and planned.sut.groups and not planned.sut.has_leader:
             raise UsageError(
                 f"nemesis: {name} needs a leader, but {planned.spec.system} reports none; name a group"
             )
-        if found.visits and planned.adapter is None:
+        if family.visits and planned.adapter is None:
             raise UsageError(
                 f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
                 "client file. Set `system` to a client file, such as ./client.py."
             )
-        check_supported(planned, "nemesis", found, shape)
+        check_supported(planned, "nemesis", family, shape)
 
 
 def check_supported(planned: Plan, place: str, family: Family, shape: Shape | None) -> None:
@@ -363,8 +403,11 @@ def check_supported(planned: Plan, place: str, family: Family, shape: Shape | No
     why = support.obstacle(planned, family, shape)
     if not why:
         return
-    drawn = (one for one in family.shapes if one.weight)
-    variants = [f"{family.name}:{one.name}" for one in drawn if not support.obstacle(planned, family, one)]
+    variants = [
+        f"{family.name}:{variant.name}"
+        for variant in family.shapes
+        if variant.weight and not support.obstacle(planned, family, variant)
+    ]
     where = f"is not supported in environment {planned.spec.env!r}"
     if variants:
         name = f"{family.name}:{shape.name}" if shape else family.name
@@ -382,28 +425,71 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     spec, sut = subject.spec, subject.sut
     places = subject.places
     nemesis = [name for name in without_maintenance(spec.nemesis) if not is_upgrade(name)]
-    maintained = [*filter(is_maintenance, spec.nemesis)]
-    upgrades = [*filter(is_upgrade, spec.nemesis)]
+    maintenance = [name for name in spec.nemesis if is_maintenance(name)]
+    upgrades = [name for name in spec.nemesis if is_upgrade(name)]
     if swarm:
-        draws = streams.stream("swarm")
-        nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
-    liars = spec.liars or max(1, subject.sut.may_lie(spec.nodes))
-    limit_ms = int(spec.time_limit * 1000)
+        swarm_stream = streams.stream("swarm")
+        shuffled = swarm_stream.shuffle(nemesis)
+        kept = 1 + swarm_stream.below(swarm)
+        nemesis = shuffled[:kept]
+    liars = spec.liars or max(1, sut.may_lie(spec.nodes))
+    limit_ms = int(spec.time_limit * MS_PER_S)
     if spec.heal == "quorum":
         limit_ms = limit_ms * FAULTY_PERCENT // 100
     wanted = [aim(name, places) for name in nemesis]
-    has_long_fault = sut.groups or spec.long_fault
-    last = long_fault(subject, wanted, streams.stream("long-fault")) if has_long_fault else None
-    if last is not None:
-        limit_ms = last.start_ms * 9 // 10  # the nodes of earlier faults must be back
+    long = None
+    if sut.groups or spec.long_fault:
+        long = long_fault(subject, wanted, streams.stream("long-fault"))
+    if long is not None:
+        limit_ms = long.start_ms * BEFORE_LONG_FAULT_PERCENT // 100
+
+    schedule, is_complete = _random_schedule(subject, streams, nemesis, wanted, limit_ms, liars)
+    if not is_complete and long is not None and not sut.groups:
+        # The long fault left too little time for the others, so begin again without it.
+        without_long_fault = msgspec.structs.replace(spec, long_fault=False)
+        return _planned_faults(msgspec.structs.replace(subject, spec=without_long_fault), streams, swarm)
+    if long is not None:
+        schedule = Schedule(faults=after(schedule.faults, long))
+    if spec.heal == "quorum":
+        has_byzantine_fault = any(request.family.liars for request in wanted)
+        byzantine_nodes = liars if has_byzantine_fault else 0
+        schedule = _merged(schedule, _permanent(subject, streams, byzantine_nodes, limit_ms, wanted))
+    added = maintenance_faults(subject, maintenance, limit_ms, streams) if maintenance else []
+    if upgrades:
+        upgrade_aims = [aim(name, places) for name in upgrades]
+        added += upgrade_faults(spec, upgrade_aims, limit_ms, streams, rolls_back=rolls_back(sut))
+    if added:
+        schedule = _merged(schedule, added)
+    schedule = Schedule(faults=with_chosen_files(schedule.faults, sut, streams))
+    return [*nemesis, *upgrades, *maintenance], schedule
+
+
+def _merged(schedule: Schedule, faults: Iterable[Fault]) -> Schedule:
+    """Return a schedule that also has ``faults``, with all of them in the order of their starts."""
+    return Schedule(faults=sorted([*schedule.faults, *faults], key=lambda fault: fault.start_ms))
+
+
+def _random_schedule(
+    subject: Plan, streams: Streams, nemesis: list[str], wanted: list[Aim], limit_ms: int, liars: int
+) -> tuple[Schedule, bool]:
+    """Generate a schedule of temporary faults. Also return whether it has each of the ``wanted`` faults.
+
+    Faults of one type can crowd out all those of another, and the run's verdict would then be unknown for certain.
+    So the schedule is generated again until it is complete. If none is, the first one is returned.
+    """
+    spec, sut = subject.spec, subject.sut
+    places = subject.places
+    scale_ms = None
+    if spec.recovery_s and spec.interval is None:
+        scale_ms = int(spec.recovery_s * MS_PER_S)
     draw = partial(
         plan,
         nemesis,
         spec.member_names(),
         limit_ms,
-        int((spec.interval or INTERVAL_S) * 1000),
+        int((spec.interval or INTERVAL_S) * MS_PER_S),
         streams.stream("schedule"),
-        scale_ms=int(spec.recovery_s * 1000) if spec.recovery_s and spec.interval is None else None,
+        scale_ms=scale_ms,
         liars=liars,
         led=subject.roles.leader is not None,
         may_fail=sut.may_fail(spec.nodes) if sut.protocol or sut.groups else None,
@@ -413,34 +499,22 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         aim_at_leader=subject.sut.has_leader,
         take_turns=sut.is_application,
     )
-    # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
-    schedule = _tolerated(subject, wanted, draw())
-    drawn = chain([schedule], (_tolerated(subject, wanted, draw()) for _ in range(REDRAWS)))
-    complete = next((one for one in drawn if all(any(map(a.covers, one.faults)) for a in wanted)), None)
-    if complete is None and last is not None and not sut.groups:  # the long fault left too little time
-        without = msgspec.structs.replace(spec, long_fault=False)
-        return _planned_faults(msgspec.structs.replace(subject, spec=without), streams, swarm)
-    schedule = complete or schedule
-    if last is not None:
-        schedule = Schedule(faults=after(schedule.faults, last))
-    if spec.heal == "quorum":
-        lying = liars if any(a.family.liars for a in wanted) else 0
-        faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms, wanted)]
-        schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
-    added = maintenance_faults(subject, maintained, limit_ms, streams) if maintained else []
-    if upgrades:
-        added += upgrade_faults(
-            spec, [aim(name, places) for name in upgrades], limit_ms, streams, rolls_back=rolls_back(sut)
-        )
-    if added:
-        schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
-    schedule = Schedule(faults=with_chosen_files(schedule.faults, sut, streams))
-    return [*nemesis, *upgrades, *maintained], schedule
+    incomplete = []
+    for _ in range(1 + REDRAWS):
+        schedule = _tolerated(subject, wanted, draw())
+        if all(_is_scheduled(request, schedule) for request in wanted):
+            return schedule, True
+        incomplete.append(schedule)
+    return incomplete[0], False
+
+
+def _is_scheduled(request: Aim, schedule: Schedule) -> bool:
+    return any(request.covers(fault) for fault in schedule.faults)
 
 
 def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
     """Limit clock drift to what the system declares. Raises ValueError if drift is asked for, but none is left."""
-    clocks = [one.shape for one in aims if one.family.name == "clock"]
+    clocks = [request.shape for request in aims if request.family.name == "clock"]
     if not clocks:
         return schedule
     tolerates_none = planned.sut.drift_ppm is not None and not planned.sut.drift_ppm(planned.config)
@@ -453,26 +527,23 @@ def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
 
 def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims: list[Aim]) -> list[Fault]:
     """Plan the permanent faults of ``heal: quorum``. Byzantine nodes count among those that may fail."""
-    spec, stream = planned.spec, streams.stream("permanent")
-    members = [node for node in spec.member_names() if node in planned.served]
-    may_fail = planned.may_fail(len(members))
-    if groups := planned.sut.groups:
-        named = {node for one in aims for node in one.nodes}
-        orders = [sorted(stream.shuffle(group.nodes), key=lambda node: node not in named) for group in groups]
-        members = [
-            node for group, order in zip(groups, orders, strict=True) for node in order[: group.may_fail]
-        ]
-        members = [node for node in members if node in named] or members
-        if not members:
+    spec = planned.spec
+    stream = streams.stream("permanent")
+    candidates = [node for node in spec.member_names() if node in planned.served]
+    may_fail = planned.may_fail(len(candidates))
+    groups = planned.sut.groups
+    if groups:
+        candidates = _expendable_nodes(planned, stream, aims)
+        if not candidates:
             raise UsageError(
                 f"`heal: quorum` leaves some nodes down, but no group of {spec.system} tolerates a failure; state "
                 "`may_fail` on a group, or aim temporary faults at one, as in `kill:GROUP`"
             )
     if not may_fail:
+        advice = "; use more nodes" if planned.may_fail(len(candidates) + MORE_NODES) else ""
         raise UsageError(
-            f"`heal: quorum` leaves some nodes down, but a {len(members)}-node cluster of "
-            f"{spec.bin or spec.system} tolerates no failures (`may_fail`)"
-            + ("; use more nodes" if planned.may_fail(len(members) + 4) else "")
+            f"`heal: quorum` leaves some nodes down, but a {len(candidates)}-node cluster of "
+            f"{spec.bin or spec.system} tolerates no failures (`may_fail`){advice}"
         )
     families = [name for name in ("kill", "partition") if not planned.environment.obstacle(planned, name)]
     if not families:
@@ -480,18 +551,31 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims:
             f"`heal: quorum` leaves some nodes down or isolated, but environment {spec.env!r} can neither kill "
             "nor partition these nodes"
         )
-    # Keep two nodes where there are more, so that replicas can still be compared.
-    most = min(may_fail - liars, max(1, (spec.nodes if groups else len(members)) - 2))
+    cluster_size = spec.nodes if groups else len(candidates)
+    removable = max(1, cluster_size - COMPARED_NODES_MIN)
+    failures_max = min(may_fail - liars, removable)
+    failures = stream.between(1, failures_max) if failures_max > 0 else 0
     return permanent_faults(
         stream,
-        members,
-        stream.between(1, most) if most > 0 else 0,
+        candidates,
+        failures,
         limit_ms,
         planned.sut.has_leader and not groups,
         families=families,
         half_connected=planned.sut.half_connected,
         never_starts=planned.adapter is None and not groups,
     )
+
+
+def _expendable_nodes(planned: Plan, stream: Stream, aims: list[Aim]) -> list[str]:
+    """Choose as many nodes of each group as may fail. If the run's faults name some of them, return only those."""
+    named = {node for request in aims for node in request.nodes}
+    chosen = []
+    for group in planned.sut.groups:
+        named_first = sorted(stream.shuffle(group.nodes), key=lambda node: node not in named)
+        chosen += named_first[: group.may_fail]
+    chosen_and_named = [node for node in chosen if node in named]
+    return chosen_and_named or chosen
 
 
 def _check_faults(planned: Plan) -> None:
@@ -520,7 +604,7 @@ def _check_checkers(planned: Plan) -> None:
     places = {
         "workload: checkers": [name for name in planned.workload.checkers if not checkers.is_built_in(name)],
         "checkers": spec.checkers,
-        **{f"histories.{name}": [judge] for name, judge in spec.histories.items()},
+        **{f"histories.{name}": [checker] for name, checker in spec.histories.items()},
     }
     for place, names in places.items():
         for name in names:
@@ -530,16 +614,16 @@ def _check_checkers(planned: Plan) -> None:
 
 def _check_operations(spec: RunSpec, served: tuple[str, ...]) -> None:
     """Raise UsageError if an entry of ``spec.operations`` refers to a nonexistent client or node."""
-    for number, asked in enumerate(spec.operations):
-        if asked.client >= spec.clients():
+    for number, invocation in enumerate(spec.operations):
+        if invocation.client >= spec.clients():
             raise UsageError(
                 f"operations[{number}].client: expected a client number from 0 to {spec.clients() - 1}, got "
-                f"{asked.client}"
+                f"{invocation.client}"
             )
-        if asked.node is not None and asked.node not in spec.node_names():
-            raise UsageError(f"operations[{number}].node: unknown node {asked.node!r}")
-        if asked.node is not None and spec.groups and asked.node not in served:
-            raise UsageError(f"operations[{number}].node: {asked.node} does not serve clients")
+        if invocation.node is not None and invocation.node not in spec.node_names():
+            raise UsageError(f"operations[{number}].node: unknown node {invocation.node!r}")
+        if invocation.node is not None and spec.groups and invocation.node not in served:
+            raise UsageError(f"operations[{number}].node: {invocation.node} does not serve clients")
 
 
 def check_schedule(planned: Plan, schedule: Schedule) -> None:
@@ -552,11 +636,11 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
         with as_usage_error(ValueError, f"faults[{number}]: "):
             check_target(fault.target, spec.node_names())
             if OTHERS in fault.parameters:
-                ends = (
-                    *spec.node_names(),
-                    *([lose_reply.CLIENTS] if fault.family == lose_reply.NAME else []),
-                )
-                check_target(tuple(str(fault.parameters[OTHERS]).split()), ends)
+                link_ends = tuple(spec.node_names())
+                if fault.family == lose_reply.NAME:
+                    link_ends += (lose_reply.CLIENTS,)
+                other_ends = str(fault.parameters[OTHERS]).split()
+                check_target(tuple(other_ends), link_ends)
         if planned.sut.protocol and is_drift(fault) and fault.parameters.get(CLOCKS) == WALL:
             raise UsageError(
                 f"faults[{number}]: {CLOCKS}: a protocol's clocks drift together; expected `both`"
@@ -564,4 +648,6 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
         family = nemeses.get(fault.family)
         check_supported(planned, f"faults[{number}]", family, family.shape(fault.shape))
         if crash_points.is_at_points(fault) and not crash_points.is_hold(fault):
-            check_supported(planned, f"faults[{number}]", nemeses.get(crash_points.how(fault)), None)
+            # A crash at a point is carried out by another fault type, such as a kill or a power loss.
+            crash_family = nemeses.get(crash_points.how(fault))
+            check_supported(planned, f"faults[{number}]", crash_family, None)

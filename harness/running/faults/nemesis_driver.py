@@ -36,14 +36,15 @@ from splitbrain_io.english import duration, listing
 
 MS = 1_000_000
 POLL_NS = 100 * MS
+"""A fault that waits for a condition tests it at this interval."""
 WRITE_POLL_NS = 10 * MS
-"""An ``after_write`` fault follows its write closely, before other nodes have learned of it."""
+"""An ``after_write`` fault polls this often, so that it follows its write before other nodes have learned of it."""
 READY_NS = 60_000 * MS
-"""how long a ``when_ready`` fault waits for nodes to start. After one such wait in vain, no later fault waits"""
+"""A ``when_ready`` fault waits this long for nodes to start. If that is not enough, no later fault waits for them."""
 CALM_NS_MAX = 2_000 * MS
-"""Nodes that were ready late then get half of the planned time between the faults, up to this."""
+"""Nodes that were ready late are left alone for half of the planned gap between the faults, but at most this long."""
 SERVING_NS = 500 * MS
-"""how long a cluster that serves again is left alone, so that the next fault has writes to lose"""
+"""A cluster that serves again is left alone this long, so that the next fault has writes to lose."""
 TOO_LATE = "it began after the last request; increase `time_limit` (--time-limit)"
 
 
@@ -60,12 +61,16 @@ class AwaitedCalls(NamedTuple):
 
 
 class AwaitedWrite(NamedTuple):
-    """The same for a cluster, which serves once it acknowledges a write. ``reads`` are the other operations."""
+    """A write that must succeed before a fault, and how long that fault waits for it.
+
+    Every operation that is not named in ``reads`` counts as a write.
+    """
 
     reads: frozenset[str]
     limit_ns: int
 
     def missing(self, ledger: Ledger) -> str:
+        """Return "write" if the workload writes and none has succeeded since the last fault, or else ""."""
         if any(is_written(op, self.reads) for op in ledger.since_last_fault):
             return ""
         has_writes = any(op.type == "invoke" and not only_reads(op, self.reads) for op in ledger.ops)
@@ -91,34 +96,41 @@ class Triggers:
         self._roles = roles
         self._waiting: list[Waiting] = []
         self.unready: set[str] = set()
-        """the nodes whose last ``ready`` event said that they are not"""
+        """These nodes reported in their last ``ready`` event that they are not ready."""
 
     def wait_for(self, trigger: Trigger, mailbox: Mailbox) -> None:
+        """Arrange that ``mailbox`` gets the name of the node whose event fires ``trigger``."""
         self._waiting.append(Waiting(trigger, mailbox, trigger.nth))
 
     def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index, time
         if kind == "ready" and "ready" in data:
-            (self.unready.discard if data["ready"] else self.unready.add)(node)
+            if data["ready"]:
+                self.unready.discard(node)
+            else:
+                self.unready.add(node)
         if not self._waiting:
             return
-        leading = {**data, **NEW_LEADER} if kind == "role" and self._roles.leads(data) else data
+        with_common_role = data
+        if kind == "role" and self._roles.leads(data):
+            with_common_role = {**data, **NEW_LEADER}
         for waiting in self._waiting:
-            if waiting.trigger.matches(kind, data) or waiting.trigger.matches(kind, leading):
+            if waiting.trigger.matches(kind, data) or waiting.trigger.matches(kind, with_common_role):
                 waiting.left -= 1
                 if not waiting.left:
                     waiting.mailbox.put(node)
-        self._waiting = [w for w in self._waiting if w.left > 0]
+        self._waiting = [waiting for waiting in self._waiting if waiting.left > 0]
 
 
 def _never_starts(fault: Fault) -> bool:
-    return (fault.family, fault.shape) == ("kill", NEVER_STARTS)
+    return fault.family == "kill" and fault.shape == NEVER_STARTS
 
 
 def _ending_before(planned: Sequence[Fault], number: int) -> dict[int, int]:
-    """Return the numbers and the ends of the earlier faults that are over when this one is to begin."""
+    """Map the number of each earlier fault that is over when fault ``number`` is to begin to its end, in ms."""
     start_ms = planned[number].start_ms
-    return {n: one.end_ms for n, one in enumerate(planned[:number]) if one.end_ms <= start_ms}
+    earlier = enumerate(planned[:number])
+    return {other_number: other.end_ms for other_number, other in earlier if other.end_ms <= start_ms}
 
 
 class NemesisDriver:
@@ -140,34 +152,37 @@ class NemesisDriver:
         awaited: AwaitedCalls | AwaitedWrite | None = None,
     ) -> None:
         self.schedule = schedule
-        """the planned faults, in which the crashes that a sweep has chosen replace it"""
+        """The schedule is updated as faults make choices. For example, a sweep is replaced by its crashes."""
         self._planned = schedule.faults
         self._sweeping = sweeping or Sweeping(PointTally())
         self._families = families
         self._runtime = runtime
-        self._port = port
-        self._recorder = recorder
+        self._cluster = port
+        self._ledger = recorder
         self._streams = streams
         self._triggers = triggers
-        self._watch = watch
+        self._online_checks = watch
         self._origin_ns = 0
+        """The schedule's times count from this moment. Moving it forward delays all faults that have not begun."""
         self._claims = Claims(port.up)
         self.has_clients = True
-        """false once the clients have sent their last request before the final reads"""
+        """This becomes false once the clients have sent their last request before the final reads."""
         self._ended: set[int] = set()
-        """the numbers of the faults that are over"""
-        self._begun = 0
-        """how many faults no longer wait for service"""
+        """The faults with these numbers are over."""
+        self._released = 0
+        """This many faults, from the start of the schedule, no longer wait for the system to serve."""
         self._awaits_nodes = True
+        """This becomes false once a fault has waited in vain for nodes to start."""
         self._awaited = None if any(fault.permanent for fault in schedule.faults) else awaited
         self._why_stuck = ""
-        """once a fault has waited in vain for service: for what, and how long"""
+        """Once a fault has waited in vain for the system to serve, this says for what it waited, and how long."""
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
-        absent = [node for fault in self.schedule.faults if _never_starts(fault) for node in fault.target]
+        never_starting = [fault for fault in self.schedule.faults if _never_starts(fault)]
+        absent = [node for fault in never_starting for node in fault.target]
         for node in absent:
-            await self._port.keep_down(node)
+            await self._cluster.keep_down(node)
         return frozenset(absent)
 
     async def run(self, origin_ns: int) -> None:
@@ -179,57 +194,63 @@ class NemesisDriver:
         """
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
-        last: dict[str, Mailbox] = {}
+        last_healed_of_type: dict[str, Mailbox] = {}
         planned = self._planned
         for number, fault in enumerate(planned):
             if fault.when_ready and not self._why_stuck:
                 await self._await_turn(planned, number)
             if fault.after_write and not self._why_stuck:
                 await self._await_write(planned, number)
-            self._begun = number + 1
+            self._released = number + 1
             if self._why_stuck:
                 self._note(fault, {"fault": number, "phase": "unfired", "skipped": self._why_stuck})
                 done.put(number)
                 continue
-            before, healed = last.get(fault.family), self._runtime.mailbox()
+            previous_healed = last_healed_of_type.get(fault.family)
+            healed = self._runtime.mailbox()
             if self._families[fault.family].in_turn:
-                last[fault.family] = healed
-            self._runtime.spawn(self._play(number, fault, before, healed, done))
+                last_healed_of_type[fault.family] = healed
+            self._runtime.spawn(self._play(number, fault, previous_healed, healed, done))
         for _ in planned:
             await self._runtime.receive(done, None)
         if isinstance(self._awaited, AwaitedWrite) and not self._why_stuck:
-            await self._await_calls(self._runtime.now())  # the final requests only read
+            # The final requests only read, so this is the last chance to see that the system accepts writes again.
+            await self._await_service(self._runtime.now())
 
     async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
         """Wait for the faults that end before this one, and for the nodes. Delay the schedule to fit."""
-        fault, runtime = planned[number], self._runtime
+        fault = planned[number]
+        runtime = self._runtime
         earlier = _ending_before(planned, number)
         if number == 0 and isinstance(self._awaited, AwaitedWrite):  # a new cluster may have no leader yet
-            await self._watch.sleep_until(runtime, self._origin_ns + fault.start_ms * MS)
-            await self._await_calls(runtime.now())
+            await self._online_checks.sleep_until(runtime, self._origin_ns + fault.start_ms * MS)
+            await self._await_service(runtime.now())
             self._origin_ns = runtime.now() - fault.start_ms * MS
         if not earlier:
             return
         await self._await_heals(earlier)
         healed_ns = runtime.now()
-        await self._await_starts(self._watch.over)
-        calm_ns = min(CALM_NS_MAX, (fault.start_ms - max(earlier.values())) * MS // 2)
+        await self._await_starts(self._online_checks.over)
+        planned_gap_ns = (fault.start_ms - max(earlier.values())) * MS
+        calm_ns = min(CALM_NS_MAX, planned_gap_ns // 2)
         due_ns = runtime.now() + calm_ns
         if len(earlier) == number:  # no fault is active
-            await self._await_calls(healed_ns)
-        self._origin_ns = max(self._origin_ns, max(due_ns, runtime.now()) - fault.start_ms * MS)
+            await self._await_service(healed_ns)
+        start_ns = max(due_ns, runtime.now())
+        self._origin_ns = max(self._origin_ns, start_ns - fault.start_ms * MS)
 
     async def _await_write(self, planned: Sequence[Fault], number: int) -> None:
         """Wait for a fault's time, and for a write under the faults that are active then. Delay the schedule."""
         awaited = self._awaited
         if awaited is None:
             return
-        start_ns, runtime = planned[number].start_ms * MS, self._runtime
-        await self._watch.sleep_until(runtime, self._origin_ns + start_ns)
+        start_ns = planned[number].start_ms * MS
+        runtime = self._runtime
+        await self._online_checks.sleep_until(runtime, self._origin_ns + start_ns)
         await self._await_heals(_ending_before(planned, number))
         # A node that is cut off may be unable to complete its start, but the others can serve without it.
-        await self._await_starts(lambda: self._watch.over() or not awaited.missing(self._recorder))
-        await self._await_calls(runtime.now(), WRITE_POLL_NS, serving_ns=0)
+        await self._await_starts(lambda: self._online_checks.over() or not awaited.missing(self._ledger))
+        await self._await_service(runtime.now(), WRITE_POLL_NS, serving_ns=0)
         self._origin_ns = runtime.now() - start_ns
 
     async def _await_heals(self, numbers: Collection[int]) -> None:
@@ -237,6 +258,7 @@ class NemesisDriver:
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
 
     async def _await_starts(self, is_needless: Callable[[], bool]) -> None:
+        """Wait until no node is starting, or ``is_needless`` returns true, for at most ``READY_NS``."""
         runtime = self._runtime
         deadline_ns = runtime.now() + READY_NS
         while self._awaits_nodes and not is_needless() and await self._is_any_starting():
@@ -248,52 +270,65 @@ class NemesisDriver:
 
         This has a deadline, because those faults may in turn be waiting for this one to end.
         """
-        later = list(enumerate(self._planned))[number + 1 :]
-        waiting = [n for n, one in later if one.after_write and one.start_ms < fault.stop_ms]
+        waiting = [
+            other_number
+            for other_number, other in enumerate(self._planned)
+            if other_number > number and other.after_write and other.start_ms < fault.stop_ms
+        ]
         if not waiting:
             return
+        last_waiting = waiting[-1]
         write_ns = self._awaited.limit_ns if self._awaited else 0
-        deadline_ns = self._runtime.now() + (waiting[-1] - number) * (READY_NS + write_ns)
-        while self._begun <= waiting[-1] and not self._watch.over() and self._runtime.now() < deadline_ns:
+        # Each fault up to that last one may wait for nodes to start, and then for a write.
+        deadline_ns = self._runtime.now() + (last_waiting - number) * (READY_NS + write_ns)
+        while (
+            self._released <= last_waiting
+            and not self._online_checks.over()
+            and self._runtime.now() < deadline_ns
+        ):
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
-        await self._watch.sleep_until(self._runtime, self._origin_ns + fault.stop_ms * MS)
+        await self._online_checks.sleep_until(self._runtime, self._origin_ns + fault.stop_ms * MS)
 
-    async def _await_calls(
+    async def _await_service(
         self, healed_ns: int, poll_ns: int = POLL_NS, serving_ns: int = SERVING_NS
     ) -> None:
         """Wait until the system has served since the last fault, or note that it is stuck."""
         awaited = self._awaited
         if awaited is None:
             return
-        while missing := awaited.missing(self._recorder):
+        while missing := awaited.missing(self._ledger):
             if self._runtime.now() >= healed_ns + awaited.limit_ns:
                 since = "the last injected fault" if self._ended else "the start"
                 self._why_stuck = f"no {missing} succeeded within {duration(awaited.limit_ns)} after {since}"
-            if self._why_stuck or self._watch.over():
+            if self._why_stuck or self._online_checks.over():
                 return
             await self._runtime.sleep_until(self._runtime.now() + poll_ns)
         if isinstance(awaited, AwaitedWrite):
-            await self._watch.sleep_until(self._runtime, self._runtime.now() + serving_ns)
+            await self._online_checks.sleep_until(self._runtime, self._runtime.now() + serving_ns)
 
     async def _is_any_starting(self) -> bool:
-        return any(state.starting for state in (await self._port.observe()).values())
+        states = await self._cluster.observe()
+        return any(state.starting for state in states.values())
 
     async def _play(
-        self, number: int, fault: Fault, before: Mailbox | None, healed: Mailbox, done: Mailbox
+        self, number: int, fault: Fault, previous_healed: Mailbox | None, healed: Mailbox, done: Mailbox
     ) -> None:
         """Apply and heal one fault.
 
-        If ``before`` is given, first wait on it for the signal that the previous fault of the same family is healed.
+        If faults of its type take turns, ``previous_healed`` signals that the one before it is healed. At the end,
+        ``healed`` gives that signal to the next one, and ``done`` gives it to ``run``.
         """
         try:
-            await self._watch.sleep_until(self._runtime, self._origin_ns + fault.start_ms * MS)
-            if before is not None and not len(before):
-                await self._runtime.receive(before, None)
+            await self._online_checks.sleep_until(self._runtime, self._origin_ns + fault.start_ms * MS)
+            if previous_healed is not None and len(previous_healed) == 0:
+                await self._runtime.receive(previous_healed, None)
             # The steps of an upgrade build on one another, so none is skipped because nodes start slowly.
-            may_skip = before is not None and self._families[fault.family] is not upgrade.FAMILY
-            late = may_skip and self._runtime.now() >= self._origin_ns + fault.stop_ms * MS
-            fired = None if late or self._watch.over() else await self._triggered(fault)
-            if self._watch.over():
+            may_skip = previous_healed is not None and self._families[fault.family] is not upgrade.FAMILY
+            is_too_late = may_skip and self._runtime.now() >= self._origin_ns + fault.stop_ms * MS
+            fired = None
+            if not is_too_late and not self._online_checks.over():
+                fired = await self._triggered(fault)
+            if self._online_checks.over():
                 return
             if fired is None:
                 self._note(fault, {"fault": number, "phase": "unfired"})
@@ -314,80 +349,104 @@ class NemesisDriver:
             done.put(number)
 
     async def _at_points(self, number: int, fault: Fault, stream: Stream) -> None:
-        """Inject a fault at a point, or sweep over the points. A sweep's faults replace it in ``schedule``."""
-        numbers: list[int] = []
+        """Inject a fault at a crash point, or sweep over the points. A sweep's faults replace it in ``schedule``."""
+        has_injected = False
 
         def inject(crash: Fault, applied: Applied, since: int) -> Coroutine[Any, Any, None]:
+            nonlocal has_injected
             faults = list(self.schedule.faults)
-            numbers.append(len(faults) if numbers else number)
-            faults[numbers[-1] : numbers[-1] + 1] = [crash]
+            # The first crash takes the place of the planned fault. Later ones are appended, so that no number changes.
+            if has_injected:
+                crash_number = len(faults)
+                faults.append(crash)
+            else:
+                crash_number = number
+                faults[number] = crash
+            has_injected = True
             self.schedule = Schedule(faults=faults)
             if crash_points.is_hold(crash):
-                return self._inject(numbers[-1], crash, applied, since, partial(self._stop_ns, crash))
+                return self._inject(crash_number, crash, applied, since, partial(self._stop_ns, crash))
             down_ns = int(crash.parameters["down_ms"]) * MS
-            return self._inject(numbers[-1], crash, applied, since, lambda begun: begun + down_ns)
+            return self._inject(crash_number, crash, applied, since, lambda begun_ns: begun_ns + down_ns)
 
-        crashes = PointCrashes(self._port, self._origin_ns, self._watch.over, inject)
+        crashes = PointCrashes(self._cluster, self._origin_ns, self._online_checks.over, inject)
         if fault.shape == crash_points.CRASH_AT:
             await crashes.crash_at(fault)
         elif fault.shape == crash_points.HOLD_AT:
-            await PointHolds(self._port, crashes).hold_at(fault)
+            await PointHolds(self._cluster, crashes).hold_at(fault)
         elif fault.shape == crash_points.SWEEP_HOLDS:
-            await PointHolds(self._port, crashes).sweep(fault, self._sweeping.tally, stream)
+            await PointHolds(self._cluster, crashes).sweep(fault, self._sweeping.tally, stream)
         else:
-            await Sweep(fault, crashes, self._port, self._recorder.ops, stream, self._sweeping).run()
-        if not numbers:
+            await Sweep(fault, crashes, self._cluster, self._ledger.ops, stream, self._sweeping).run()
+        if not has_injected:
             self._note(fault, {"fault": number, "phase": "unfired"})
 
     async def _inject(
         self, number: int, fault: Fault, applied: Applied, since: int, stop_ns: Callable[[int], int]
     ) -> None:
-        """Apply a fault, and heal it at ``stop_ns(time at which it took hold)``. Record both."""
+        """Apply a fault, heal it, and record both.
+
+        ``since`` is when its injection began.
+        ``stop_ns`` maps the time at which it took hold to that of its heal.
+        """
         family = self._families[fault.family]
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
-        view = FaultView(self._port, self._claims)
-        requests = self._recorder.requests
+        view = FaultView(self._cluster, self._claims)
+        requests_before = self._ledger.requests
         async with applied(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
             if effect.chosen:
                 self._store_choices(number, effect.chosen)
             if fault.permanent:
                 view.make_permanent()
-                for node in targets if LIFE in takes else ():
-                    await self._port.keep_down(node)
-            value = {
+                if LIFE in takes:
+                    for node in targets:
+                        await self._cluster.keep_down(node)
+            value: dict[str, Any] = {
                 "fault": number,
                 "phase": "start",
                 "targets": targets,
                 "detail": effect.detail,
                 "takes": list(takes),
                 "needs": list(family.needs),
-                **({"permanent": True} if fault.permanent else {}),
             }
-            begun = self._runtime.now()
-            start = self._note(fault, value | ({"since": since} if since < begun else {}))
-            await self._watch.sleep_until(self._runtime, stop_ns(begun))
+            if fault.permanent:
+                value["permanent"] = True
+            begun_ns = self._runtime.now()
+            if since < begun_ns:
+                value["since"] = since
+            start = self._note(fault, value)
+            await self._online_checks.sleep_until(self._runtime, stop_ns(begun_ns))
             await self._outlast_waits(number, fault)
             if fault.until_write and not self._why_stuck:
-                await self._await_calls(self._runtime.now(), serving_ns=0)
-            until = self._runtime.now()
+                await self._await_service(self._runtime.now(), serving_ns=0)
+            until_ns = self._runtime.now()
         await view.close()
         # A triggered fault waits out its length while its context exits, so its healing begins later.
-        healing_ns = until if fault.trigger is None else self._runtime.now()
-        evidence = effect.evidence
+        healing_ns = until_ns if fault.trigger is None else self._runtime.now()
+        evidence = self._qualified(effect.evidence, family, start, healing_ns, requests_before)
+        phase = KEPT if fault.permanent else "stop"
+        stop_value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
+        if healing_ns < self._runtime.now():
+            stop_value["until"] = healing_ns
+        self._note(fault, stop_value)
+
+    def _qualified(
+        self, evidence: dict[str, Any], family: Family, start: Op, healing_ns: int, requests_before: int
+    ) -> dict[str, Any]:
+        """Correct a fault's evidence of its own effect with what the history shows about clients and other faults."""
         if family.needs == REACHABLE and family.name != "disk":  # a disk fault does not hold its nodes
             evidence = self._with_failures(evidence, start)
-        if was_out_of_reach(self._recorder.faults, start, healing_ns):
-            evidence = {**evidence, "bit": False}
-        if not self.has_clients and self._recorder.requests == requests:
-            evidence = not_felt(evidence, TOO_LATE)
-        elif not family.evidence or shares_counters(self._recorder.faults, start, healing_ns):
-            evidence = {**evidence, "observable": False}
-        phase = KEPT if fault.permanent else "stop"
-        value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
-        self._note(fault, value | ({"until": healing_ns} if healing_ns < self._runtime.now() else {}))
+        if was_out_of_reach(self._ledger.faults, start, healing_ns):
+            evidence = {**evidence, "bit": False}  # The stored key "bit" says whether the fault took effect.
+        if not self.has_clients and self._ledger.requests == requests_before:
+            return not_felt(evidence, TOO_LATE)
+        if not family.evidence or shares_counters(self._ledger.faults, start, healing_ns):
+            return {**evidence, "observable": False}
+        return evidence
 
     def _store_choices(self, number: int, chosen: dict[str, int | str]) -> None:
+        """Write what a fault has chosen during the run into the schedule, so that a replay chooses the same."""
         faults = list(self.schedule.faults)
         faults[number] = msgspec.structs.replace(
             faults[number], parameters=faults[number].parameters | chosen
@@ -398,14 +457,19 @@ class NemesisDriver:
         """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""
         if "idle" not in evidence or "nodes" not in evidence:
             return evidence
-        failed = failed_during(self._recorder.ops, self._recorder.faults, start)
+        failed = failed_during(self._ledger.ops, self._ledger.faults, start)
+        if not failed:
+            return evidence
         observed = {name: value for name, value in evidence.items() if name != "idle"}
-        return {**observed, "failed_requests": failed, "bit": True} if failed else evidence
+        return {**observed, "failed_requests": failed, "bit": True}
 
     def _stop_ns(self, fault: Fault, begun_ns: int) -> int:
         """Return the time at which to heal a fault. A timed fault that began late still gets its full duration."""
-        planned = self._origin_ns + fault.stop_ms * MS
-        return planned if fault.trigger else max(planned, begun_ns + (fault.stop_ms - fault.start_ms) * MS)
+        planned_stop_ns = self._origin_ns + fault.stop_ms * MS
+        if fault.trigger:
+            return planned_stop_ns
+        duration_ns = (fault.stop_ms - fault.start_ms) * MS
+        return max(planned_stop_ns, begun_ns + duration_ns)
 
     async def _triggered(self, fault: Fault) -> Fault | None:
         """Wait for the fault's trigger, if it has one. Return the fault to inject, or None if no event came."""
@@ -414,14 +478,17 @@ class NemesisDriver:
             return fault
         mailbox = self._runtime.mailbox()
         self._triggers.wait_for(trigger, mailbox)
-        fired = await self._watch.receive(self._runtime, mailbox, self._origin_ns + fault.stop_ms * MS)
-        if fired is None:
+        triggering_node = await self._online_checks.receive(
+            self._runtime, mailbox, self._origin_ns + fault.stop_ms * MS
+        )
+        if triggering_node is None:
             return None
         # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
         # middle, its handler would keep running after its death.
         await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
+        # A fault with a cue is aimed at the node of the event, and from there on it is an ordinary timed fault.
         if fault.target == "one" and (fault.cue or trigger.kind == DISK_EVENT):
-            fault = msgspec.structs.replace(fault, target=(fired,))
+            fault = msgspec.structs.replace(fault, target=(triggering_node,))
         if not fault.cue:
             return fault
         now_ms = (self._runtime.now() - self._origin_ns) // MS
@@ -429,4 +496,5 @@ class NemesisDriver:
         return msgspec.structs.replace(fault, start_ms=now_ms, stop_ms=stop_ms, trigger=None)
 
     def _note(self, fault: Fault, value: dict[str, Any]) -> Op:
-        return self._recorder.nemesis(self._runtime.now(), fault.family, value)
+        """Record a step of a fault in the history."""
+        return self._ledger.nemesis(self._runtime.now(), fault.family, value)
