@@ -16,27 +16,34 @@ from harness.planning.flags import FLAGS, parse_pairs
 from harness.planning.spec import ENVIRONMENTS, EnvName, RunSpec
 
 _TYPES = get_type_hints(RunSpec)
+RANDOM_SEEDS = 2**32
+"""A run without ``--seed`` gets a random seed below this number."""
 
 
 def with_flags(command: Callable[..., int], fields: Iterable[str], **own_help: str) -> Callable[..., int]:
     """Make typer add the flags of ``fields`` to a command, and pass them to its last parameter, ``**given``."""
-    *own, _ = signature(command, eval_str=True).parameters.values()
+    *own_parameters, _given = signature(command, eval_str=True).parameters.values()
     texts = _help_texts() | own_help
 
     def extended(**values: Any) -> int:
         return command(**values)
 
     parameters = [_parameter(field, texts[field]) for field in fields]
-    required_first = sorted([*parameters, *own], key=lambda one: one.default is not Parameter.empty)
+    # A signature must list the parameters without a default first.
+    required_first = sorted(
+        [*parameters, *own_parameters], key=lambda parameter: parameter.default is not Parameter.empty
+    )
     extended.__signature__ = Signature(required_first)  # type: ignore[attr-defined]
     return extended
 
 
 def _help_texts() -> dict[str, str]:
+    """Return the help text of each field's flag, which is the first line of the field's docstring."""
     return {field: doc.partition("\n")[0] for field, doc in field_docs(RunSpec).items()}
 
 
 def _parameter(field: str, text: str) -> Parameter:
+    """Return the parameter from which typer makes the flag of a field."""
     flag = FLAGS[field]
     option = typer.Option(flag.name, help=text, metavar=flag.metavar)
     default = getattr(RunSpec(), field) if flag.has_default else None
@@ -48,7 +55,9 @@ def _parsed_as(declared: Any) -> Any:
     """Return the type to which typer converts a flag. ``resolve`` validates the rest."""
     if get_origin(declared) in (list, dict):
         return list[str]
-    first, *_ = get_args(declared) or [declared]
+    # Of a union such as ``int | None``, the first type counts.
+    alternatives = get_args(declared)
+    first = alternatives[0] if alternatives else declared
     return first if first in (bool, int, float) else str
 
 
@@ -62,11 +71,12 @@ def stated_fields(command: str, given: Mapping[str, Any]) -> dict[str, Any]:
         one_of_envs(fields["env"], f"{command}: --env")
     if "hosts" in fields:
         fields["hosts"] = str(Path(fields["hosts"]).absolute())
-    fields.setdefault("seed", secrets.randbelow(1 << 32))
+    fields.setdefault("seed", secrets.randbelow(RANDOM_SEEDS))
     return fields
 
 
 def one_of_envs(name: str, where: str) -> EnvName:
+    """Return ``name`` if it is an environment. Otherwise raise a UsageError that begins with ``where``."""
     if name not in ENVIRONMENTS:
         raise UsageError(f"{where}: unknown environment {name!r}{nearest(name, ENVIRONMENTS)}")
     return name

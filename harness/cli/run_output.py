@@ -13,7 +13,7 @@ from harness.storage.store import run_argument
 from splitbrain_io.console import is_verbose, say
 
 LINES = 11
-"""for the summary of a failed run. Its seed, verdict, report and next command make that 15"""
+"""The summary of a failed run has at most this many lines, besides its seed, verdict, report and next command."""
 
 
 def say_lines(lines: Iterable[str], style: str | None = None) -> None:

@@ -73,7 +73,10 @@ def one_run(
     ] = False,
     **given: Any,
 ) -> int:
-    """Execute one test run, check its history, and return the exit code for the verdict."""
+    """Execute one test run, check its history, and return the exit code for the verdict.
+
+    ``given`` holds the values of the flags that ``with_flags`` derives from the fields of ``RunSpec``.
+    """
     given["nemesis"] = _fault_names(given["nemesis"] or [])
     fields = stated_fields("test", given)
     if image is not None:
@@ -83,66 +86,72 @@ def one_run(
         fields["faults"] = _scheduled_faults(schedule, given["heal"], has_nemesis=bool(given["nemesis"]))
     fields |= parse_pairs(field or [], "test: --field")
     spec = resolve(fields, EXACT if exact else TEST, "test")
-    for flag, is_idle, partner in (
-        ("--hosts", given["hosts"] is not None and not spec.traits.has_remote_hosts, "--env ssh"),
-        ("--image", image is not None and not spec.traits.has_containers, "--env docker"),
-        ("--arg", bool(given["args"]) and not spec.bin, "--bin PATH"),
-    ):
-        if is_idle:
-            raise UsageError(f"test: {flag} requires {partner}")
-    spec.name = slug(name or str(fields.get("name") or _default_name(spec, fields)))
+    if given["hosts"] is not None and not spec.traits.has_remote_hosts:
+        raise UsageError("test: --hosts requires --env ssh")
+    if image is not None and not spec.traits.has_containers:
+        raise UsageError("test: --image requires --env docker")
+    if given["args"] and not spec.bin:
+        raise UsageError("test: --arg requires --bin PATH")
+    if not name:
+        name = str(fields.get("name") or _default_name(spec, fields))
+    spec.name = slug(name)
     return make_run(spec, store, open_report=open_report)
 
 
 def _fault_names(texts: list[str]) -> list[str] | None:
     """Return the faults that ``--nemesis`` names, or None if it says nothing."""
-    return [name for text in texts for name in split_names(text)] if any(texts) else None
+    if not any(texts):
+        return None
+    return [name for text in texts for name in split_names(text)]
 
 
 def _default_name(spec: RunSpec, fields: Fields) -> str:
     """Name a run after its system, its bug and its workload. A file of checks takes the place of the workload."""
     system = Path(spec.bin).name if spec.bin else spec.system
-    workload = spec.workload if "workload" in fields or "checks" not in fields else None
+    has_only_checks = "checks" in fields and "workload" not in fields
+    workload = None if has_only_checks else spec.workload
     return "-".join(part for part in (system, spec.bug, workload) if part)
 
 
 def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
-    """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
+    """Execute a run in a new directory under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
     warn_of_unused([spec], planned.sut)
     is_extended = planned.spec.time_limit > spec.time_limit
     if is_extended:
         spec = planned.spec
-    budget_s()  # rejects a malformed setting before the run, not after it
+    # These two read settings that are used only after a failure. Call them now to reject a malformed one early.
+    budget_s()
     steps_max()
-    where = open_store(store)
-    folder = where.new(spec.name, spec.seed)
-    say(f"seed {spec.seed}; again: {command_for('replay', folder)}")
+    opened_store = open_store(store)
+    directory = opened_store.new(spec.name, spec.seed)
+    say(f"seed {spec.seed}; again: {command_for('replay', directory)}")
     if is_extended:
         detail(
             f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
         )
-    with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
-        outcome = execute(planned, folder, report=False, on_progress=progress)
+    with node_data.bounded(opened_store, directory), progress_reporter(spec, quiet_s(planned)) as progress:
+        outcome = execute(planned, directory, report=False, on_progress=progress)
         if outcome.verdict == "invalid":
-            experiment(folder)
-            record_steps(folder)
-        run_report(folder)
+            experiment(directory)
+            record_steps(directory)
+        run_report(directory)
     for line in _details(outcome.summary):
         detail(line)
-    say_run(folder, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
-    say_report(folder / "report.html", command_for("shrink", folder) if outcome.verdict == "invalid" else "")
+    say_run(directory, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
+    next_command = command_for("shrink", directory) if outcome.verdict == "invalid" else ""
+    say_report(directory / "report.html", next_command)
     if open_report:
-        open_in_browser(folder / "report.html")
+        open_in_browser(directory / "report.html")
     return VERDICT_CODES[outcome.verdict]
 
 
 def _remarks(summary: Mapping[str, Any]) -> Iterator[str]:
     """Yield what was unusual about the execution of a run."""
-    if late := summary.get("late_s"):
-        yield f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond"
-    if finished := summary["world"].get("one_shot"):
-        yield f"{', '.join(finished)} finished with status 0; to plan no faults there, use {jobs.option(finished)}"
+    if late_s := summary.get("late_s"):
+        yield f"faults were injected up to {late_s:.0f} s late because nodes or hosts were slow to respond"
+    if finished_services := summary["world"].get("one_shot"):
+        yield f"{', '.join(finished_services)} finished with status 0; to plan no faults there, use {jobs.option(finished_services)}"
 
 
 def _details(summary: Mapping[str, Any]) -> Iterator[str]:
@@ -157,14 +166,15 @@ def _scheduled_faults(path: Path, heal: str, *, has_nemesis: bool) -> object:
     """Load the field ``faults`` from a YAML file. Raises UsageError if it is invalid or other flags set faults."""
     try:
         schedule = parse_yaml(read_text(path, "a fault schedule, such as a run's schedule.yaml"), str(path))
-    except UsageError as e:
-        raise UsageError(f"test: --schedule: {e}") from e
-    except ValueError as e:
-        line, _, what = str(e).removeprefix(str(path)).partition(": ")
+    except UsageError as error:
+        raise UsageError(f"test: --schedule: {error}") from error
+    except ValueError as error:
+        # The error reads "PATH:LINE: problem".
+        line, _, what = str(error).removeprefix(str(path)).partition(": ")
         # Reword the parse error for the user. The callback lists the allowed values of an enum field; a schedule's
         # only such field is ``format``, which must be 1.
         what = in_words(what, lambda _: ("1",))
-        raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
+        raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from error
     if heal != "all":
         raise UsageError(
             "test: --schedule cannot be combined with --heal; set `permanent: true` on faults in the schedule instead"
@@ -184,14 +194,18 @@ def progress_reporter(
         return
     planned_s = round(spec.time_limit + max(spec.quiet, quiet_s))
     with status_line("starting the nodes") as show:
-        yield lambda now_ns, lines, awaited: show(
-            progress_text(now_ns // SECOND, planned_s, lines // 2, awaited)
-        )
+
+        def report(now_ns: int, recorded_ops: int, awaited: str) -> None:
+            operations = recorded_ops // 2  # An operation is recorded as an invocation and a completion.
+            show(progress_text(now_ns // SECOND, planned_s, operations, awaited))
+
+        yield report
 
 
 def progress_text(elapsed_s: int, planned_s: int, operations: int, awaited: str = "") -> str:
     """Describe a run in progress. A run outlasts its plan while it waits for slow nodes or for its final checks."""
     if elapsed_s <= planned_s and not awaited:
         return f"{elapsed_s} of about {planned_s} s, about {operations:,} operations"
-    awaited = awaited or "the last faults and the final checks"
+    if not awaited:
+        awaited = "the last faults and the final checks"
     return f"{elapsed_s} s, about {operations:,} operations; waiting for {awaited}"

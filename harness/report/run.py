@@ -33,8 +33,13 @@ from harness.user_input import decode
 from nemeses.phrases import mapping
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
+"""The name of a directory in the store begins with a time of this form, such as 20250131T120000Z."""
 COMMAND_MAX = 4_000
-"""a longer command, which would list a run's operations, is left to `replay`"""
+"""A command that repeats the run is not shown if it is longer than this, as it is if it lists the operations."""
+LISTED_NODES_MAX = 8
+"""A list of nodes names at most this many of them."""
+OPTIONS_MAX = 300
+"""The text of the run's options is cut to this many characters."""
 
 
 def run_report(folder_: Path) -> Path:
@@ -43,7 +48,10 @@ def run_report(folder_: Path) -> Path:
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
     redactor = Redactor([run.folder, Path(str(run.made_by.get("folder", "")))], public=run.nodes())
+    notes = [*_turning_point(run.folder), *run.notes]
     starved = starvation(run.summary, run.results)
+    if starved:
+        notes.insert(0, prose.sentence(starved))
     about = render.About(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'unknown')}",
         place=_location(run.folder),
@@ -54,7 +62,7 @@ def run_report(folder_: Path) -> Path:
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
-        notes=[*([prose.sentence(starved)] if starved else []), *_turning_point(run.folder), *run.notes],
+        notes=notes,
         tested=tested(run, redactor),
         redactor=redactor,
         replay_command=_replay_command(run, run.folder) if run.traits.is_simulated else "",
@@ -66,48 +74,57 @@ def run_report(folder_: Path) -> Path:
 
 def _timeline_rows(run: Run) -> dict[str, int]:
     """Map each process to a timeline row: one row per client thread, plus one per process with a non-numeric id."""
-    threads, history = run.lanes(), run.history
+    threads = run.lanes()
+    history = run.history
     processes = np.unique(history.process).tolist()
     numbered = {str(process): process % threads for process in processes if process >= 0}
+    # The column stores a process that has a name as a negative number: -1 for the first name, -2 for the second.
     named = [str(history.names[-1 - process]) for process in processes if process < NEMESIS]
     return numbered | {name: threads + number for number, name in enumerate(named)}
 
 
-def _parents(folder: Path) -> list[tuple[str, str]]:
+def _parents(directory: Path) -> list[tuple[str, str]]:
     """Return the names and relative URLs of the reports of the run's campaign, and of the run it was shrunk from."""
-    run = folder.resolve()
+    run = directory.resolve()
     is_shrunk = run.name == FOLDER and (run.parent / RUN_FILE).is_file()
-    up = "../" if is_shrunk else ""
-    runs = run.parent.parent if is_shrunk else run.parent
-    # A campaign that is still running has no campaign.json yet.
-    is_campaign = _STAMP.match(runs.parent.name) or (runs.parent / CAMPAIGN_FILE).is_file()
-    found = [("Campaign", f"{up}../../report.html")] if runs.name == "runs" and is_campaign else []
-    return [*found, ("Original run", "../report.html")] if is_shrunk else found
+    original = run.parent if is_shrunk else run
+    campaign = original.parent.parent
+    # A campaign that is still running has no campaign.json yet, but the name of its directory has a time stamp.
+    is_campaign = _STAMP.match(campaign.name) or (campaign / CAMPAIGN_FILE).is_file()
+    links = []
+    if original.parent.name == "runs" and is_campaign:
+        to_original = "../" if is_shrunk else ""
+        links.append(("Campaign", f"{to_original}../../report.html"))
+    if is_shrunk:
+        links.append(("Original run", "../report.html"))
+    return links
 
 
-def _gate(folder: Path) -> tuple[str, str] | None:
+def _gate(directory: Path) -> tuple[str, str] | None:
     """Return the change that the run's gate tested, and the relative URL of the gate's report."""
-    if (found := change_of(folder)) is None:
+    origin = change_of(directory)
+    if origin is None:
         return None
-    directory, change = found
-    up = [".."] * len(folder.resolve().relative_to(directory).parts)
-    return change, "/".join([*up, "report.html"])
+    gate_directory, change = origin
+    depth = len(directory.resolve().relative_to(gate_directory).parts)
+    return change, "../" * depth + "report.html"
 
 
-def _location(folder: Path) -> str:
-    """Return the run's path within the store and its start time, which is parsed from the folder name."""
-    parts = folder.resolve().parts
+def _location(directory: Path) -> str:
+    """Return the run's path within the store and its start time, which is parsed from a directory's name."""
+    parts = directory.resolve().parts
     for number, part in enumerate(parts):
-        if found := _STAMP.match(part):
-            year, month, day, hour, minute = found.groups()
-            # The name of a campaign's run lists the faults that were planned, not those that mattered.
-            path = re.sub(r"/runs/0*(\d+)-[^/]+", r"/run \1", "/".join(parts[number - 1 :]))
+        if stamp := _STAMP.match(part):
+            year, month, day, hour, minute = stamp.groups()
+            in_store = "/".join(parts[number - 1 :])
+            # Show a campaign's run by its number. Its name lists the planned faults, not those that mattered.
+            path = re.sub(r"/runs/0*(\d+)-[^/]+", r"/run \1", in_store)
             return f"{path}, {year}-{month}-{day} {hour}:{minute} UTC"
-    return folder.resolve().name
+    return directory.resolve().name
 
 
 def shown_path(folder: Path) -> str:
-    """Return the folder as a command would name it: relative if it is below the current directory, else absolute."""
+    """Return a path as a command would name it: relative if it is below the current directory, else absolute."""
     resolved = folder.resolve()
     try:
         return resolved.relative_to(Path.cwd()).as_posix()
@@ -117,9 +134,11 @@ def shown_path(folder: Path) -> str:
 
 def _spec_of(run: Run) -> RunSpec | None:
     """Return the run's specification; None if ``run.yaml`` is damaged."""
+    if not run.spec:
+        return None
     fields = {key: value for key, value in run.spec.items() if key != "made_by"}
     try:
-        return decode(fields, RunSpec, "", known) if run.spec else None
+        return decode(fields, RunSpec, "", known)
     except UsageError:
         return None
 
@@ -127,7 +146,8 @@ def _spec_of(run: Run) -> RunSpec | None:
 def _replay_command(run: Run, folder: Path) -> str:
     """Return the command that repeats the run in ``folder``, which is ``run`` or its minimized one; "" if none can.
 
-    ``replay`` cannot load objects that only one process had, but the pytest test that made them can make them again.
+    ``replay`` cannot load objects that existed only in the process of the run, such as a test's local functions.
+    The command for such a run repeats the pytest test that created them.
     """
     spec = _spec_of(run)
     if spec is None or not local_objects(spec):
@@ -152,35 +172,42 @@ def commands(run: Run) -> list[tuple[str, str]]:
     """Return (description, shell command) pairs that reproduce or recheck the run."""
     path = shlex.quote(shown_path(run.folder))
     workload = shlex.quote(str(run.spec.get("workload", "register")))
-    found = []
+    pairs = []
     if replay := _replay_command(run, run.folder):
         what = "Repeat the test" if recorded_test(run.made_by) else "Replay the run and compare the results"
-        found.append((what, replay))
+        pairs.append((what, replay))
     if repeating := _repeating_command(run):
-        found.append(("Repeat the run from the command line", repeating))
-    # The checker of drivers and checks belongs to no workload, so only the run's directory names it.
+        pairs.append(("Repeat the run from the command line", repeating))
+    # A run with drivers or checks has a checker that no workload names, so it is checked by its whole directory.
     spec = _spec_of(run)
-    checked = path if spec is not None and spec.functions else f"{path}/history.jsonl --workload {workload}"
-    found.append(("Check the recorded history again", f"splitbrain check {checked}"))
-    return found
+    has_functions = spec is not None and spec.functions
+    checked = path if has_functions else f"{path}/history.jsonl --workload {workload}"
+    pairs.append(("Check the recorded history again", f"splitbrain check {checked}"))
+    return pairs
 
 
-def _number(n: object) -> str:
-    return str(int(n)) if isinstance(n, float) and n.is_integer() else str(n)
+def _number(value: object) -> str:
+    """Return a value as text, without the ".0" of a whole number."""
+    return str(int(value)) if isinstance(value, float) and value.is_integer() else str(value)
 
 
 def _scheduled_kinds(faults: object) -> list[str]:
     """Return the distinct ``family:shape`` labels of the faults in an explicit schedule."""
-    planned = map(mapping, faults) if isinstance(faults, list) else ()
+    if not isinstance(faults, list):
+        return []
+    planned = [mapping(fault) for fault in faults]
     kinds = (f"{fault.get('family')}:{fault.get('shape')}" for fault in planned if fault)
     return [f"{kind} (explicit schedule)" for kind in dict.fromkeys(kinds)]
 
 
 def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tuple[str, str]]:
     """Return the run's settings and statistics as (label, text) pairs for display."""
-    spec, nodes = run.spec, prose.listing(run.nodes(), 8)
+    spec = run.spec
+    nodes = prose.listing(run.nodes(), LISTED_NODES_MAX)
     nemesis = spec.get("nemesis") or _scheduled_kinds(spec.get("faults"))
-    made_by = [f"{name} {prose.value('', v)}" for name, v in run.made_by.items() if isinstance(v, str)]
+    made_by = [
+        f"{name} {prose.value('', value)}" for name, value in run.made_by.items() if isinstance(value, str)
+    ]
     rows = [
         ("Run", str(spec.get("name", run.folder.name))),
         ("System", str(spec.get("bin") or spec.get("system", "unknown"))),
@@ -196,42 +223,58 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         ),
         ("Operations", prose.outcomes(operations.outcomes())),
         ("Recorded", f"{prose.seconds(last_time(operations.history), 1)} s, {len(operations.history):,} ops"),
-        ("Recorded with", ", ".join(made_by) or "not recorded"),
     ]
     if means:
-        done = [
-            f"{what} by {means[family]}" for family in sorted(means) if (what := family_words(family).links)
-        ]
-        rows.insert(-1, ("Links", "; ".join(done)))
-    rows[-1:-1] = _guest_facts(run.folder)
-    if isinstance(skipped := run.summary.get("skipped"), list):
-        rows.insert(-1, ("Not checked, because not promised", ", ".join(map(str, skipped))))
-    options, system = mapping(spec.get("options")), recorded_system(spec, run.made_by)
-    if cut_vertices := list(system.cuts(tuple(run.nodes()), mapping(options.get("config")))):
-        rows.insert(-1, ("Nodes whose failure would partition the network", prose.listing(cut_vertices, 8)))
+        rows.append(("Links", _link_faults(means)))
+    rows += _guest_facts(run.folder)
+    skipped = run.summary.get("skipped")
+    if isinstance(skipped, list):
+        rows.append(("Not checked, because not promised", ", ".join(map(str, skipped))))
+    options = mapping(spec.get("options"))
+    system = recorded_system(spec, run.made_by)
+    cut_vertices = list(system.cuts(tuple(run.nodes()), mapping(options.get("config"))))
+    if cut_vertices:
+        listed = prose.listing(cut_vertices, LISTED_NODES_MAX)
+        rows.append(("Nodes whose failure would partition the network", listed))
     if options:
-        rows.insert(-1, ("Options", prose.shorten(prose.compact(options), 300)))
+        rows.append(("Options", prose.shorten(prose.compact(options), OPTIONS_MAX)))
+    rows.append(("Recorded with", ", ".join(made_by) or "not recorded"))
     return rows
 
 
-def _guest_facts(folder: Path) -> list[tuple[str, str]]:
+def _link_faults(means: Mapping[str, str]) -> str:
+    """Describe what each type of network fault did to the links. ``means`` names the mechanism that each type used."""
+    descriptions = []
+    for family in sorted(means):
+        effect = family_words(family).links
+        if effect:
+            descriptions.append(f"{effect} by {means[family]}")
+    return "; ".join(descriptions)
+
+
+def _guest_facts(directory: Path) -> list[tuple[str, str]]:
     """Return what a run in the deterministic guest depends on. A damaged record must not cost the report."""
     with suppress(UsageError):
-        if (record := guest_file.read(folder)) is not None:
+        record = guest_file.read(directory)
+        if record is not None:
             return [
                 ("Guest", f"Linux {record.kernel} on {record.cpu}; seed {record.seed}, trace {record.trace}")
             ]
     return []
 
 
-def _turning_point(folder: Path) -> list[str]:
-    """Return what branches of the run, and of its smallest version, have shown."""
-    found = []
-    for directory, opening in ((folder, ""), (folder / FOLDER, "In the smallest run: ")):
+def _turning_point(run_directory: Path) -> list[str]:
+    """Return a note on when the failure became inevitable, for the run and its minimized version, if that is known.
+
+    It is known if the run was branched in the deterministic guest.
+    """
+    notes = []
+    for directory, opening in ((run_directory, ""), (run_directory / FOLDER, "In the smallest run: ")):
         with suppress(UsageError):
-            if (record := guest_file.read(directory)) is not None and record.branchings:
-                found.append(opening + guest_file.turning_point(record.branchings))
-    return found
+            record = guest_file.read(directory)
+            if record is not None and record.branchings:
+                notes.append(opening + guest_file.turning_point(record.branchings))
+    return notes
 
 
 __getattr__ = old_imports.attributes_of(__name__)

@@ -99,8 +99,8 @@ def execute(
 ) -> Outcome:
     """Execute a run and write its files to the directory ``folder``.
 
-    ``schedule`` overrides the generated fault schedule. Runs with the same ``points_file`` share the crash points that
-    their sweeps have tried.
+    ``schedule`` overrides the generated fault schedule. Runs with the same ``points_file`` share the crash points
+    that their sweeps have tried.
 
     Raises UsageError (before anything is written) for an invalid specification, and HarnessError if a self-check
     fails (verdict/self_checks.py). Files recorded before an error remain readable.
