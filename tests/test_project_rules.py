@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 
+import jinja2
 import pytest
 
 import pytest_splitbrain
@@ -23,6 +24,7 @@ from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.planning.run_options import OPTIONS
 from harness.planning.spec import RunSpec
+from harness.planning.traits import TRAITS
 from harness.shrinking.regression import regression
 from harness.storage.provenance import PACKAGES
 
@@ -268,6 +270,137 @@ def test_nothing_decides_by_address_or_hash() -> None:
         if name in UNSTABLE and not (name == "id" and path.as_posix().endswith(walk_object_graphs))
     ]
     assert found == []
+
+
+NAMES_AN_ENVIRONMENT = re.compile(rf"""env\b|["'](?:{"|".join(TRAITS)})["']""")
+"""Files without a match need not be parsed."""
+OTHER_MEANINGS = ("urlsplit(url or '').scheme == 'ssh'", "'ssh' in build")
+"""These compare a URL's scheme and a key of a Compose file."""
+
+
+def compared(node: ast.AST) -> list[ast.AST]:
+    """Return the values that a comparison, a ``match`` or a test for a prefix or suffix compares with each other."""
+    match node:
+        case ast.Compare(ops=[ast.Is() | ast.IsNot()]):
+            return []
+        case ast.Compare(left=left, comparators=others):
+            return [left, *others]
+        case ast.Match(subject=subject, cases=cases):
+            return [subject, *(case.pattern for case in cases)]
+        case ast.Call(func=ast.Attribute(value=text, attr="startswith" | "endswith"), args=affixes):
+            return [text, *affixes]
+    return []
+
+
+def is_environment(node: ast.AST) -> bool:
+    """Return whether an expression reads a variable, an attribute or a key that is called ``env``."""
+    match node:
+        case ast.Name(id="env") | ast.Attribute(attr="env") | ast.Subscript(slice=ast.Constant(value="env")):
+            return True
+        case ast.Call(func=ast.Attribute(attr="get"), args=[ast.Constant(value="env"), *_]):
+            return True
+    return False
+
+
+def spells_an_environment(node: ast.AST) -> bool:
+    """Return whether a literal or a pattern holds an environment's name. The key of a look-up does not count."""
+    match node:
+        case ast.Constant(value=value):
+            return value in TRAITS
+        case ast.Call(func=ast.Name(id="frozenset" | "set" | "tuple")):
+            return any(map(spells_an_environment, node.args))
+        case ast.Tuple() | ast.List() | ast.Set() | ast.IfExp() | ast.pattern():
+            return any(map(spells_an_environment, ast.iter_child_nodes(node)))
+    return False
+
+
+def variables_with_environments(tree: ast.AST) -> set[str]:
+    """Return the variables to which a module assigns literal names of environments."""
+    found = set()
+    for node in ast.walk(tree):
+        match node:
+            case ast.Assign(targets=[ast.Name(id=name)]) | ast.AnnAssign(target=ast.Name(id=name)):
+                if node.value is not None and spells_an_environment(node.value):
+                    found.add(name)
+    return found
+
+
+def environment_comparisons(tree: ast.AST) -> list[int]:
+    """Return the lines that compare anything with an environment's name, or ``env`` with anything but ``env``."""
+    variables = variables_with_environments(tree)
+    lines = []
+    for node in ast.walk(tree):
+        values = compared(node)
+        has_literal = any(map(spells_an_environment, values))
+        has_variable = any(isinstance(value, ast.Name) and value.id in variables for value in values)
+        tests_env = any(map(is_environment, values)) and not all(map(is_environment, values))
+        if (has_literal or has_variable or tests_env) and ast.unparse(node) not in OTHER_MEANINGS:
+            lines.append(node.lineno)
+    return lines
+
+
+def environments_in_template(source: str) -> list[int]:
+    """Return the lines of a template whose expressions hold an environment's name."""
+    constants = jinja2.Environment(autoescape=True).parse(source).find_all(jinja2.nodes.Const)
+    return [constant.lineno for constant in constants if constant.value in TRAITS]
+
+
+def test_nothing_compares_the_name_of_an_environment() -> None:
+    """Ask for a trait (harness/planning/traits.py). The checkers know no environments, and have a field "process"."""
+    packages = [name for name in PACKAGES if name != "checkers"]
+    modules = [path for path in sources(*packages) if NAMES_AN_ENVIRONMENT.search(path.read_text())]
+    templates = [path for name in packages for path in (ROOT / name).rglob("*.j2")]
+    assert modules
+    assert templates
+    found = [f"{path}:{line}" for path in modules for line in environment_comparisons(parsed(path))]
+    found += [f"{path}:{line}" for path in templates for line in environments_in_template(path.read_text())]
+    assert found == []
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "spec.env == 'vm'",
+        "'sim' != recorded_in",
+        "place in (None, 'sim')",
+        "place not in frozenset({'process', 'docker'})",
+        "'docker' in used",
+        "(run.env, run.undecided) == ('vm', 'run')",
+        "place == ('vm' if adapter else 'docker')",
+        "ABLE = ('sim', 'process'); place in ABLE",
+        "spec.env in IMPORTED",
+        "stored.get('env') == 'podman'",
+        "stored['env'].startswith('dock')",
+        "place.startswith(('ssh', 'vm'))",
+        "match place:\n case 'ssh' | 'vm': pass",
+    ],
+)
+def test_a_comparison_of_an_environment_is_found(source: str) -> None:
+    assert NAMES_AN_ENVIRONMENT.search(source)
+    assert environment_comparisons(ast.parse(source)) == [1]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "failure.env == spec.env",
+        "env is None",
+        "'env' in fields",
+        "replace(spec, env='process')",
+        "IMPLEMENTATIONS[spec.env]",
+        "traits_of(env).where == ''",
+        "op.get('process') == NEMESIS",
+        "kind == 'processes'",
+    ],
+)
+def test_other_uses_of_an_environment_are_accepted(source: str) -> None:
+    assert environment_comparisons(ast.parse(source)) == []
+
+
+def test_an_environment_is_found_in_a_template() -> None:
+    assert environments_in_template("{% if run.env in ('sim', 'other') %}exact{% endif %}") == [1]
+    assert environments_in_template("{{ runs | selectattr('env', 'eq', 'vm') }}") == [1]
+    assert environments_in_template('<td class="process">{{ run.env }}</td>') == []
 
 
 def test_every_list_of_our_packages_is_complete() -> None:
