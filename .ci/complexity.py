@@ -19,7 +19,6 @@ OLDER = (
     "checkers/kernels/visibility.py:know",
     "checkers/kernels/zones.py:gather",
     "fleet/session.py:ask",
-    "harness/campaigns/criteria/pass_criteria.py:judge",
     "nodes/raft/invariants/steps.py:__call__",
     "tests/checkers/collections/test_kafka.py:again",
     "tests/checkers/txn/scrambling.py:scrambled",

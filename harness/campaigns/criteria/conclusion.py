@@ -10,8 +10,10 @@ import msgspec
 from checkers.result import Verdict
 from harness.errors import INVALID, OK
 
-MET, NOT_MET = "met: ", "NOT MET: "
-"""how the line of a criterion begins"""
+# The stored line of each criterion begins with one of these prefixes.
+MET = "met: "
+NOT_MET = "NOT MET: "
+
 Result = Literal["passed", "failed", "inconclusive"]
 WORDS: dict[Verdict, Result] = {"valid": "passed", "invalid": "failed", "unknown": "inconclusive"}
 
@@ -29,7 +31,7 @@ class Criterion(msgspec.Struct, frozen=True):
     text: str
     code: int
     runs: list[str] = []
-    """the directories of the runs that broke it"""
+    """The runs in these directories violated the criterion."""
 
     @property
     def verdict(self) -> Verdict:
@@ -52,15 +54,15 @@ class Conclusion(msgspec.Struct, frozen=True):
 
     @property
     def unmet(self) -> list[Criterion]:
-        return [one for one in self.criteria if one.code != OK]
+        return [criterion for criterion in self.criteria if criterion.code != OK]
 
     @property
     def reason(self) -> str:
         """The criterion that decided the result, with the number of further ones that are not met."""
-        unmet = [one.text for one in self.unmet]
-        if not unmet:
+        if not self.unmet:
             return "every criterion was met" if self.code == OK else "no criterion was recorded"
-        return unmet[0] if len(unmet) == 1 else f"{unmet[0]}, and {len(unmet) - 1} more not met"
+        deciding, *others = self.unmet
+        return f"{deciding.text}, and {len(others)} more not met" if others else deciding.text
 
 
 def conclude(
@@ -75,11 +77,17 @@ def conclude(
         codes = [code if line.startswith(NOT_MET) else OK for line in lines]
     if len(runs) != len(lines):
         runs = [[] for _ in lines]
-    criteria = [
-        Criterion(line.removeprefix(MET if own == OK else NOT_MET), own, blamed)
-        for line, own, blamed in zip(lines, codes, runs, strict=True)
-    ]
-    return Conclusion(code, sorted(criteria, key=lambda one: (one.code == OK, one.code != code)))
+    deciding, other_unmet, met = [], [], []
+    for line, line_code, violating_runs in zip(lines, codes, runs, strict=True):
+        prefix = MET if line_code == OK else NOT_MET
+        criterion = Criterion(line.removeprefix(prefix), line_code, violating_runs)
+        if line_code == OK:
+            met.append(criterion)
+        elif line_code == code:
+            deciding.append(criterion)
+        else:
+            other_unmet.append(criterion)
+    return Conclusion(code, [*deciding, *other_unmet, *met])
 
 
 class StoredGate(msgspec.Struct, frozen=True):
@@ -88,11 +96,11 @@ class StoredGate(msgspec.Struct, frozen=True):
     passed: bool = False
     lines: list[str] = []
     codes: list[int] = []
-    """for each line, the exit code that its criterion alone would cause"""
+    """Each line has the exit code that its criterion alone would cause."""
     runs: list[list[str]] = []
-    """for each line, the directories of the runs that broke its criterion"""
+    """Each line has the directories of the runs that violated its criterion."""
     weak: list[str] = []
-    """why a pass is weak, with the remedies"""
+    """If the campaign passed only weakly, these are the reasons and their remedies."""
 
     def conclusion(self, code: int | None) -> Conclusion:
         """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""

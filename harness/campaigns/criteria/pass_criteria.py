@@ -1,10 +1,14 @@
-"""Evaluates a campaign's *gate*: the criteria that it must meet to pass."""
+"""Defines the criteria that a campaign must meet to pass, and checks them against its runs.
+
+The criteria's class is called ``Gate`` after their key in early campaign files. It is unrelated to the command
+``splitbrain gate``.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from statistics import fmean
-from typing import Annotated, ClassVar, Protocol
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -21,16 +25,11 @@ from splitbrain_loader.renamed import RenamedKeywords
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
 LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
-"""Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
-COUNTS = ("invalid", "unknown")
-"""the criteria that need no measurement"""
-
-
-class _Demand(Protocol):
-    def __call__(
-        self, met: bool, name: str, text: str, code: int, runs: Iterable[Entry | Recurrence] = ()
-    ) -> None:
-        """Record a criterion. ``code`` and the ``runs`` that broke it count only if it is not met."""
+"""These criteria are also passed to the checkers of every run that is expected to be valid."""
+VERDICT_COUNTS = ("invalid", "unknown")
+"""These criteria count verdicts, so unlike the others they can always be checked."""
+CODES_BY_SEVERITY = (FAILED, INVALID, USAGE, UNKNOWN)
+"""A campaign exits with the first of these codes that one of its criteria causes."""
 
 
 class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -59,7 +58,7 @@ class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknow
     max_outage_fraction: Share | None = None
     """The fraction of any run's main phase in which no request may be served."""
 
-    min_bite = property(lambda self: self.min_effective)  # released name
+    min_bite = property(lambda self: self.min_effective)  # Earlier releases had this name.
     _released_keywords: ClassVar = {"min_bite": "min_effective"}
 
 
@@ -70,11 +69,11 @@ class Judgement(msgspec.Struct):
     lines: list[str]
     code: int
     names: list[str] = []
-    """names of the conditions, without figures, so that they stay the same from one execution to the next"""
+    """Each line has a name without measured values, by which CI servers track it as a JUnit test case."""
     codes: list[int] = []
-    """for each line, the exit code that its criterion alone would cause"""
+    """Each line has the exit code that its criterion alone would cause."""
     runs: list[list[str]] = []
-    """for each line, the directories of the runs that broke its criterion"""
+    """Each line has the directories of the runs that violated its criterion."""
     limitations: list[Limitation] = []
 
     @property
@@ -83,12 +82,45 @@ class Judgement(msgspec.Struct):
 
     @property
     def weak(self) -> list[str]:
-        """Why a pass is weak; nothing if there is no pass."""
-        return [one.text for one in having(self.limitations, Effect.WEAK)] if self.passed else []
+        """The reasons for which the campaign passed only weakly; empty if it did not pass."""
+        if not self.passed:
+            return []
+        return [limitation.text for limitation in having(self.limitations, Effect.WEAK)]
 
     @property
     def is_weak(self) -> bool:
         return bool(self.weak)
+
+
+class _Checklist:
+    """Collects the criteria that have been checked, in the parallel lists that a ``Judgement`` has."""
+
+    def __init__(self) -> None:
+        self._names: list[str] = []
+        self._lines: list[str] = []
+        self._codes: list[int] = []
+        self._runs: list[list[str]] = []
+
+    def add(
+        self, name: str, text: str, *, met: bool, code: int, violating: Iterable[Entry | Recurrence] = ()
+    ) -> None:
+        """Record a criterion. The exit ``code`` and the ``violating`` runs count only if it is not met."""
+        self._names.append(name)
+        self._lines.append(MET + text if met else NOT_MET + text)
+        self._codes.append(OK if met else code)
+        self._runs.append([] if met else [run.folder for run in violating])
+
+    def judgement(self, limitations: Sequence[Limitation]) -> Judgement:
+        worst_code = next((code for code in CODES_BY_SEVERITY if code in self._codes), OK)
+        return Judgement(
+            passed=worst_code == OK,
+            lines=self._lines,
+            code=worst_code,
+            names=self._names,
+            codes=self._codes,
+            runs=self._runs,
+            limitations=list(limitations),
+        )
 
 
 def judge(
@@ -106,120 +138,256 @@ def judge(
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
     known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
-    hunt's short runs. Each of the ``limitations`` that is inconclusive becomes a criterion that is not met.
+    hunt's short runs. Each inconclusive one of the ``limitations`` becomes a criterion that is not met.
     ``is_partial`` says that only some of the campaign's groups were selected.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
     start, and 255 after an internal error.
     """
-    sound = [e for e in entries if e.expect == "valid"]
-    total = figures(sound)
+    expected_valid = [entry for entry in entries if entry.expect == "valid"]
+    total = figures(expected_valid)
     if short is not None:
-        total.invalid += max(
-            0, short.invalid - sum(e.group == SHORT and e.verdict == "invalid" for e in sound)
-        )
-        total.unknown += short.unknown
-        total.runs += max(0, short.runs - sum(e.group == SHORT for e in sound))
-    lines: list[str] = []
-    names: list[str] = []
-    codes: list[int] = []
-    blamed: list[list[str]] = []
+        _add_short_runs(total, short, expected_valid)
+    has_short_runs = short is not None and short.runs > 0
 
-    def demand(met: bool, name: str, text: str, code: int, runs: Iterable[Entry | Recurrence] = ()) -> None:
-        names.append(name)  # a JUnit test case's name: CI servers track it, so it stays when ``text`` changes
-        lines.append(f"{MET if met else NOT_MET}{text}")
-        codes.append(OK if met else code)
-        blamed.append([] if met else [run.folder for run in runs])
-
-    broken = sum(e.failed for e in (*entries, *baseline))
-    if broken:
-        demand(
-            False, "sound harness", f"{plural(broken, 'run')} failed because of a bug in splitbrain", FAILED
-        )
-    barred = sum(e.refused for e in (*entries, *baseline))
-    if barred:
-        demand(False, "all runs could start", f"{plural(barred, 'run')} could not start", USAGE)
-    if missing:
-        demand(False, "all runs made", f"{plural(missing, 'run')} not executed", FAILED)
-    for entry in baseline:
-        if entry.verdict != "valid" and not (entry.failed or entry.refused):
-            what = f"{entry.system} {entry.workload}"
-            text = f"{what} is {entry.verdict} without faults"
-            demand(False, f"without faults {what}", text, VERDICT_CODES[entry.verdict], [entry])
-    any_short = short is not None and short.runs > 0
-    if sound or any_short:
-        _check_verdicts(gate, total, sound, demand)
-    if sound:
-        _check_limits(gate, total, sound, demand)
-    unmeasured = _unmeasured(gate, total, sound, is_partial=is_partial) if entries else {}
-    for key, why in unmeasured.items():
-        demand(
-            False,
-            f"{key} measured",
-            f"no run measured {key}: {why}; remove `{key}` from the pass criteria if that is intended",
-            UNKNOWN,
-        )
-    counted = [one for one in known if one.counts and one.state != "new"]
-    if counted:
-        again = [one for one in counted if one.state == "again"]
-        text = f"known failures that recurred: {len(again)} (maximum {gate.invalid})"
-        demand(len(again) <= gate.invalid, "known failures that show again", text, INVALID, again)
-    if others := sum(one.counts for one in known if one.state == "new" and one.name):
-        text = f"other failures in the runs that tried known ones: {others} (maximum {gate.invalid})"
-        demand(others <= gate.invalid, "other failures beside known ones", text, INVALID)
-    for hunt in hunts(entries):
-        demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
+    checklist = _Checklist()
+    _check_execution([*entries, *baseline], missing, checklist)
+    _check_baseline(baseline, checklist)
+    if expected_valid or has_short_runs:
+        _check_verdicts(gate, total, expected_valid, checklist)
+    if expected_valid:
+        _check_successes(gate, total, expected_valid, checklist)
+        _check_recovery(gate, total, expected_valid, checklist)
+        _check_fault_effects(gate, total, expected_valid, checklist)
+        _check_outages(gate, expected_valid, checklist)
+        _check_convergence(gate, total, expected_valid, checklist)
+        _check_leader_changes(gate, expected_valid, checklist)
+        _check_byzantine_identified(gate, expected_valid, checklist)
+    if entries:
+        for key, why in _unmeasured_criteria(gate, total, expected_valid, is_partial=is_partial).items():
+            text = f"no run measured {key}: {why}; remove `{key}` from the pass criteria if that is intended"
+            checklist.add(f"{key} measured", text, met=False, code=UNKNOWN)
+    _check_known_failures(gate, known, checklist)
+    for expected in hunts(entries):
+        checklist.add(f"{expected.name} caught", describe(expected), met=expected.caught, code=INVALID)
     for limitation in having(limitations, Effect.INCONCLUSIVE):
-        demand(False, "failures during preparation", limitation.line, UNKNOWN)
-    if not (entries or any_short):
-        demand(False, "something ran", "no runs were executed", UNKNOWN)
-    # The most severe exit code wins: internal error, invalid, could not start, unknown.
-    code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
-    return Judgement(code == OK, lines, code, names, codes, blamed, list(limitations))
+        checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
+    if not entries and not has_short_runs:
+        checklist.add("something ran", "no runs were executed", met=False, code=UNKNOWN)
+    return checklist.judgement(limitations)
 
 
-def _check_verdicts(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
-    for verdict, count, most, code in (
+def _add_short_runs(total: Figures, short: ShortRuns, entries: Sequence[Entry]) -> None:
+    """Add a hunt's short runs to ``total``, except the few that have an entry and so are already counted."""
+    counted = [entry for entry in entries if entry.group == SHORT]
+    counted_invalid = [entry for entry in counted if entry.verdict == "invalid"]
+    total.runs += max(0, short.runs - len(counted))
+    total.invalid += max(0, short.invalid - len(counted_invalid))
+    total.unknown += short.unknown
+
+
+def _check_execution(entries: Sequence[Entry], missing: int, checklist: _Checklist) -> None:
+    """Check that every run was executed, could start, and met no internal error."""
+    internal_errors = sum(entry.failed for entry in entries)
+    if internal_errors:
+        text = f"{plural(internal_errors, 'run')} failed because of a bug in splitbrain"
+        checklist.add("sound harness", text, met=False, code=FAILED)
+    not_started = sum(entry.refused for entry in entries)
+    if not_started:
+        text = f"{plural(not_started, 'run')} could not start"
+        checklist.add("all runs could start", text, met=False, code=USAGE)
+    if missing:
+        checklist.add("all runs made", f"{plural(missing, 'run')} not executed", met=False, code=FAILED)
+
+
+def _check_baseline(baseline: Sequence[Entry], checklist: _Checklist) -> None:
+    for entry in baseline:
+        if entry.verdict == "valid" or entry.has_error:
+            continue
+        subject = f"{entry.system} {entry.workload}"
+        checklist.add(
+            f"without faults {subject}",
+            f"{subject} is {entry.verdict} without faults",
+            met=False,
+            code=VERDICT_CODES[entry.verdict],
+            violating=[entry],
+        )
+
+
+def _check_verdicts(gate: Gate, total: Figures, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    for verdict, count, maximum, code in (
         ("invalid", total.invalid, gate.invalid, INVALID),
         ("unknown", total.unknown, gate.unknown, UNKNOWN),
     ):
         name = f"{verdict} runs"
-        runs = [
-            entry for entry in entries if entry.verdict == verdict and not (entry.failed or entry.refused)
-        ]
-        demand(count <= most, name, f"{name}: {count} of {total.runs:,} (maximum {most})", code, runs)
-
-
-def _check_limits(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
-    """Check the limits that the runs have measured."""
-    _check_totals(gate, total, entries, demand)
-    _check_outages(gate, entries, demand)
-    _check_convergence(gate, total, entries, demand)
-    if all(entry.leader_changes is None for entry in entries):
-        gate = msgspec.structs.replace(gate, max_leader_changes=None)
-    _check_leader_changes(gate, entries, demand)
-    if gate.identify_byzantine:
-        _check_identified(entries, demand)
-
-
-def _unmeasured(gate: Gate, total: Figures, entries: Sequence[Entry], *, is_partial: bool) -> dict[str, str]:
-    """Return the limits that none of the runs measured, each with the reason.
-
-    If only some groups were selected, limits on other kinds of runs or faults are meant for the groups left out.
-    """
-    usual = Gate()
-    given = [
-        key
-        for key in Gate.__struct_fields__
-        if key not in COUNTS
-        if getattr(gate, key) != getattr(usual, key)
-    ]
-    if not entries:
-        return (
-            {}
-            if is_partial
-            else dict.fromkeys(given, "it applies only to runs that are expected to be valid")
+        checklist.add(
+            name,
+            f"{name}: {count} of {total.runs:,} (maximum {maximum})",
+            met=count <= maximum,
+            code=code,
+            violating=[entry for entry in entries if entry.verdict == verdict and not entry.has_error],
         )
+
+
+def _check_successes(gate: Gate, total: Figures, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    minimum = gate.min_ok_fraction
+    if minimum is None:
+        return
+    checklist.add(
+        "operations that succeeded",
+        f"fraction of operations that succeeded: {total.ok_fraction:.3f} (minimum {minimum:g})",
+        met=total.ok_fraction >= minimum,
+        code=UNKNOWN,
+        violating=(entry for entry in entries if entry.ok < minimum * entry.operations),
+    )
+
+
+def _check_recovery(gate: Gate, total: Figures, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    maximum_s = gate.max_recovery_s
+    if maximum_s is None or total.max_recovery_s is None:
+        return
+    checklist.add(
+        "longest recovery",
+        f"longest recovery: {total.max_recovery_s:.3f} s (maximum {maximum_s:g} s)",
+        met=total.max_recovery_s <= maximum_s,
+        code=INVALID,
+        violating=(entry for entry in entries if (entry.max_recovery_s or 0) > maximum_s),
+    )
+
+
+def _check_fault_effects(gate: Gate, total: Figures, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    """Check that enough faults of each type took effect. A single number applies to every type that occurred."""
+    if isinstance(gate.min_effective, dict):
+        minimum_by_type = gate.min_effective
+    else:
+        minimum_by_type = dict.fromkeys(total.bite, gate.min_effective)
+    for fault_type, minimum in sorted(minimum_by_type.items()):
+        fraction = total.effective_fraction(fault_type)
+        measured = "none injected" if fraction is None else f"{fraction:.3f}"
+        with_faults = [entry for entry in entries if fault_type in entry.bite]
+        checklist.add(
+            f"faults of {fault_type} that bit",
+            f"fraction of {fault_type} faults that took effect: {measured} (minimum {minimum:g})",
+            met=fraction is not None and fraction >= minimum,
+            code=UNKNOWN,
+            violating=[entry for entry in with_faults if entry.bite[fault_type].ineffective],
+        )
+
+
+def _check_outages(gate: Gate, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    """Check the time without service against its own limit, or else against ``gate.min_ok_fraction``."""
+    outages = [entry.outage_fraction for entry in entries if entry.outage_fraction is not None]
+    if not outages:
+        return
+    if gate.max_outage_fraction is not None:
+        maximum = gate.max_outage_fraction
+        name = "largest fraction of a run without service"
+        checklist.add(
+            name,
+            f"{name}: {max(outages):.3f} (maximum {maximum:g})",
+            met=max(outages) <= maximum,
+            code=INVALID,
+            violating=(entry for entry in entries if (entry.outage_fraction or 0) > maximum),
+        )
+    elif gate.min_ok_fraction is not None:
+        minimum = gate.min_ok_fraction
+        served = 1 - fmean(outages)
+        name = "fraction of the time with service"
+        text = f"{name}: {served:.3f} (minimum {minimum:g}, from min_ok_fraction)"
+        if served < minimum:
+            text += "; set `max_outage_fraction: 1` in the pass criteria to allow any outage"
+        checklist.add(
+            name,
+            text,
+            met=served >= minimum,
+            code=UNKNOWN,
+            violating=(entry for entry in entries if 1 - (entry.outage_fraction or 0) < minimum),
+        )
+
+
+def _check_convergence(gate: Gate, total: Figures, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    """Check replication lag against ``gate.max_convergence_s``. If no lag was measured, check for stale reads."""
+    maximum_s = gate.max_convergence_s
+    if maximum_s is None:
+        return
+    if total.max_convergence_s is not None:
+        checklist.add(
+            "longest convergence",
+            f"longest convergence: {total.max_convergence_s:.3f} s (maximum {maximum_s:g} s)",
+            met=total.max_convergence_s <= maximum_s,
+            code=INVALID,
+            violating=(entry for entry in entries if (entry.max_convergence_s or 0) > maximum_s),
+        )
+    elif any(entry.compared for entry in entries):
+        stale = [entry for entry in entries if "convergence:too-late" in entry.anomalies]
+        checklist.add(
+            "runs with reads that were too old",
+            f"runs in which a read was more than {maximum_s:g} s out of date: {len(stale)} (maximum {gate.invalid})",
+            met=len(stale) <= gate.invalid,
+            code=INVALID,
+            violating=stale,
+        )
+
+
+def _check_leader_changes(gate: Gate, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
+    changes = [entry.leader_changes or 0 for entry in entries]
+    minimum = gate.min_leader_changes
+    if minimum is not None:
+        checklist.add(
+            "fewest leader changes in a run",
+            f"lowest number of leader changes in any run: {min(changes)} (at least {minimum} required)",
+            met=min(changes) >= minimum,
+            code=UNKNOWN,
+            violating=(entry for entry in entries if (entry.leader_changes or 0) < minimum),
+        )
+    maximum = gate.max_leader_changes
+    if maximum is not None and _saw_a_leader(entries):
+        checklist.add(
+            "most leader changes in a run",
+            f"highest number of leader changes in any run: {max(changes)} (at most {maximum} allowed)",
+            met=max(changes) <= maximum,
+            code=INVALID,
+            violating=(entry for entry in entries if (entry.leader_changes or 0) > maximum),
+        )
+
+
+def _saw_a_leader(entries: Sequence[Entry]) -> bool:
+    return any(entry.leader_changes is not None for entry in entries)
+
+
+def _check_byzantine_identified(gate: Gate, entries: Sequence[Entry], checklist: _Checklist) -> None:
+    """Check that each run with Byzantine faults has proof against all of its Byzantine nodes, and no others."""
+    if not gate.identify_byzantine:
+        return
+    runs = _byzantine_runs(entries)
+    if not runs:
+        return
+    missed = [run for run in runs if not run.identified or run.identified != run.byzantine]
+    name = "runs that identified every Byzantine node"
+    text = f"{name}: {len(runs) - len(missed)} of {len(runs)}"
+    checklist.add(name, text, met=not missed, code=UNKNOWN, violating=missed)
+
+
+def _byzantine_runs(entries: Sequence[Entry]) -> list[Entry]:
+    return [entry for entry in entries if any(variant.startswith("byzantine:") for variant in entry.shapes)]
+
+
+def _unmeasured_criteria(
+    gate: Gate, total: Figures, entries: Sequence[Entry], *, is_partial: bool
+) -> dict[str, str]:
+    """Return the criteria that are set but that no run measured, each with the reason.
+
+    ``entries`` are the runs that are expected to be valid. If only some groups were selected, a criterion about
+    runs or faults of a kind that is absent is taken to be meant for the other groups.
+    """
+    defaults = Gate()
+    stated = [key for key in Gate.__struct_fields__ if getattr(gate, key) != getattr(defaults, key)]
+    to_measure = [key for key in stated if key not in VERDICT_COUNTS]
+    if not entries:
+        if is_partial:
+            return {}
+        return dict.fromkeys(to_measure, "it applies only to runs that are expected to be valid")
     reasons = {}
     if total.max_recovery_s is None:
         reasons["max_recovery_s"] = "no healed fault was followed by a success before the next fault"
@@ -227,134 +395,37 @@ def _unmeasured(gate: Gate, total: Figures, entries: Sequence[Entry], *, is_part
         reasons["max_convergence_s"] = "these workloads do not compare replicas"
     if all(entry.outage_fraction is None for entry in entries):
         reasons["max_outage_fraction"] = "no requests were sent"
-    if all(entry.leader_changes is None for entry in entries):
+    if not _saw_a_leader(entries):
         reasons["max_leader_changes"] = "no node reported that it leads"
-    if not (is_partial or total.bite or isinstance(gate.min_effective, dict)) and gate.min_effective:
-        reasons["min_effective"] = "no faults were injected"
-    if not (is_partial or _byzantine_runs(entries)):
-        reasons["identify_byzantine"] = "no Byzantine faults were injected"
-    return {key: reasons[key] for key in given if key in reasons}
+    if not is_partial:
+        # A minimum for a named fault type is never unmeasured: it is not met if no such fault was injected.
+        has_overall_minimum = not isinstance(gate.min_effective, dict) and gate.min_effective > 0
+        if has_overall_minimum and not total.bite:
+            reasons["min_effective"] = "no faults were injected"
+        if not _byzantine_runs(entries):
+            reasons["identify_byzantine"] = "no Byzantine faults were injected"
+    return {key: reasons[key] for key in to_measure if key in reasons}
 
 
-def _check_outages(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> None:
-    """Check the time without service against its own limit, or else against ``gate.min_ok_fraction``."""
-    shares = [entry.outage_fraction for entry in entries if entry.outage_fraction is not None]
-    if not shares:
-        return
-    if (most := gate.max_outage_fraction) is not None:
-        name = "largest fraction of a run without service"
-        demand(
-            max(shares) <= most,
-            name,
-            f"{name}: {max(shares):.3f} (maximum {most:g})",
-            INVALID,
-            (e for e in entries if (e.outage_fraction or 0) > most),
+def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _Checklist) -> None:
+    """Check the reruns of those known failures that this campaign covers."""
+    covered = [failure for failure in known if failure.counts]
+    earlier = [failure for failure in covered if failure.state != "new"]
+    if earlier:
+        recurred = [failure for failure in earlier if failure.state == "again"]
+        checklist.add(
+            "known failures that show again",
+            f"known failures that recurred: {len(recurred)} (maximum {gate.invalid})",
+            met=len(recurred) <= gate.invalid,
+            code=INVALID,
+            violating=recurred,
         )
-    elif (least := gate.min_ok_fraction) is not None:
-        name = "fraction of the time with service"
-        served = 1 - fmean(shares)
-        hint = (
-            ""
-            if served >= least
-            else "; set `max_outage_fraction: 1` in the pass criteria to allow any outage"
+    # A new failure has a name only if it occurred in the rerun of a known one.
+    new_in_reruns = [failure for failure in covered if failure.state == "new" and failure.name]
+    if new_in_reruns:
+        checklist.add(
+            "other failures beside known ones",
+            f"other failures in the runs that tried known ones: {len(new_in_reruns)} (maximum {gate.invalid})",
+            met=len(new_in_reruns) <= gate.invalid,
+            code=INVALID,
         )
-        demand(
-            served >= least,
-            name,
-            f"{name}: {served:.3f} (minimum {least:g}, from min_ok_fraction){hint}",
-            UNKNOWN,
-            (e for e in entries if 1 - (e.outage_fraction or 0) < least),
-        )
-
-
-def _byzantine_runs(entries: Sequence[Entry]) -> list[Entry]:
-    return [entry for entry in entries if any(name.startswith("byzantine:") for name in entry.shapes)]
-
-
-def _check_leader_changes(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> None:
-    """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
-    changes = [entry.leader_changes or 0 for entry in entries]
-    least, most = gate.min_leader_changes, gate.max_leader_changes
-    if least is not None:
-        text = f"lowest number of leader changes in any run: {min(changes)} (at least {least} required)"
-        demand(
-            min(changes) >= least,
-            "fewest leader changes in a run",
-            text,
-            UNKNOWN,
-            (e for e in entries if (e.leader_changes or 0) < least),
-        )
-    if most is not None:
-        text = f"highest number of leader changes in any run: {max(changes)} (at most {most} allowed)"
-        demand(
-            max(changes) <= most,
-            "most leader changes in a run",
-            text,
-            INVALID,
-            (e for e in entries if (e.leader_changes or 0) > most),
-        )
-
-
-def _check_identified(entries: Sequence[Entry], demand: _Demand) -> None:
-    """Check that each run with Byzantine faults has proof against all of its Byzantine nodes, and no others."""
-    if runs := _byzantine_runs(entries):
-        missed = [e for e in runs if not e.identified or e.identified != e.byzantine]
-        name = "runs that identified every Byzantine node"
-        demand(not missed, name, f"{name}: {len(runs) - len(missed)} of {len(runs)}", UNKNOWN, missed)
-
-
-def _check_totals(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
-    if gate.min_ok_fraction is not None:
-        demand(
-            total.ok_fraction >= gate.min_ok_fraction,
-            "operations that succeeded",
-            f"fraction of operations that succeeded: {total.ok_fraction:.3f} (minimum {gate.min_ok_fraction:g})",
-            UNKNOWN,
-            (e for e in entries if e.ok < gate.min_ok_fraction * e.operations),
-        )
-    if gate.max_recovery_s is not None and total.max_recovery_s is not None:
-        demand(
-            total.max_recovery_s <= gate.max_recovery_s,
-            "longest recovery",
-            f"longest recovery: {total.max_recovery_s:.3f} s (maximum {gate.max_recovery_s:g} s)",
-            INVALID,
-            (e for e in entries if (e.max_recovery_s or 0) > gate.max_recovery_s),
-        )
-    wanted = (
-        gate.min_effective
-        if isinstance(gate.min_effective, dict)
-        else dict.fromkeys(total.bite, gate.min_effective)
-    )
-    for family in sorted(wanted):
-        rate = total.bite_rate(family)
-        demand(
-            rate is not None and rate >= wanted[family],
-            f"faults of {family} that bit",
-            f"fraction of {family} faults that took effect: "
-            f"{'none injected' if rate is None else f'{rate:.3f}'} (minimum {wanted[family]:g})",
-            UNKNOWN,
-            (e for e in entries if family in e.bite and e.bite[family].ineffective),
-        )
-
-
-def _check_convergence(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
-    """Check replication lag against ``gate.max_convergence_s``. If no lag was measured, check for stale reads."""
-    most = gate.max_convergence_s
-    if most is None:
-        return
-    if total.max_convergence_s is not None:
-        name = "longest convergence"
-        met = total.max_convergence_s <= most
-        demand(
-            met,
-            name,
-            f"{name}: {total.max_convergence_s:.3f} s (maximum {most:g} s)",
-            INVALID,
-            (e for e in entries if (e.max_convergence_s or 0) > most),
-        )
-    elif any(entry.compared for entry in entries):
-        late = [entry for entry in entries if "convergence:too-late" in entry.anomalies]
-        text = (
-            f"runs in which a read was more than {most:g} s out of date: {len(late)} (maximum {gate.invalid})"
-        )
-        demand(len(late) <= gate.invalid, "runs with reads that were too old", text, INVALID, late)

@@ -37,18 +37,22 @@ Expect = Literal["valid", "invalid"]
 Keep = Literal["failing", "all"]
 
 RUNS_MAX = 100_000
-"""the most runs that one campaign may have"""
+"""A campaign may have at most this many runs."""
+CLUSTERS_MAX = 64
+"""At most this many real clusters run at once."""
+SEED_MAX = 2**63 - 1
+REAL_BASELINE_S_MAX = 5.0
+"""The workload of a baseline run on a real cluster lasts at most this many seconds."""
 
-READY = Path(__file__).parents[1] / "built_in"
-"""campaigns that come with the package; they are named without a path"""
+BUILT_IN_DIRECTORY = Path(__file__).parents[1] / "built_in"
+"""The campaigns in this directory come with the package, and can be named without a path."""
 
 FIXED = ("format", "name", "seed")
-"""fields of a RunSpec that a campaign sets by itself"""
+"""A campaign assigns these fields of a RunSpec itself, so its file cannot set them."""
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=RUNS_MAX)]
-Seed = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
+Seed = Annotated[int, msgspec.Meta(ge=0, le=SEED_MAX)]
 Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$")]
-CLUSTERS_MAX = 64
 
 
 class Seeds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -127,31 +131,30 @@ class Overrides(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Planned(msgspec.Struct, frozen=True):
-    """A planned run. ``number`` is its index in the plan, and ``cell`` identifies its combination of matrix
-    values.
-
-    ``signs`` lists the ``checker:anomaly`` pairs that runs of this cell must produce for an expected bug to count
-    as caught.
-    """
+    """One run of a campaign's plan."""
 
     number: int
+    """This is the run's index in the plan. Baselines and reruns of known failures have negative numbers."""
     cell: int
+    """Runs of the same combination of matrix values have the same cell."""
     group: str
     expect: Expect
     spec: RunSpec
     signs: list[str] = []
+    """An expected failure counts as caught only if the cell's runs show these signatures (``checker:anomaly``)."""
     setting: str = ""
-    """the settings in which the run's cell differs from the other cells of the matrix"""
+    """The run's cell differs from the other cells of the matrix in these settings."""
     rows: dict[str, str] = {}
-    """the rows of the campaign's ``table`` whose faults the run may inject"""
+    """The run may inject the faults of these rows of the campaign's ``table``."""
     recipe: str = ""
+    """If a hunt generated the run, this names the kind of run."""
 
 
 _TOP_KEYS = (*Campaign.__struct_fields__, "criteria")
-_SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)
-_DEFAULTS = msgspec.structs.asdict(RunSpec())
+_SPEC_FIELDS = tuple(name for name in RunSpec.__struct_fields__ if name not in FIXED)
+_LIST_FIELDS = {name for name, default in msgspec.structs.asdict(RunSpec()).items() if default == []}
 
-_KNOWN: dict[str, tuple[str, ...]] = {
+_ALLOWED_UNDER: dict[str, tuple[str, ...]] = {
     "": _TOP_KEYS,
     "runs": Group.__struct_fields__,
     "criteria": Gate.__struct_fields__,
@@ -166,28 +169,33 @@ _KNOWN: dict[str, tuple[str, ...]] = {
     "expect": get_args(Expect),
     "keep": get_args(Keep),
 }
-_PLACES = {
+"""Each key of a campaign file allows these keys or values under it. Errors suggest the nearest one."""
+
+_KEYS_BY_SECTION = {
     "under `defaults`, or a list of alternatives under `matrix`": _SPEC_FIELDS,
     "at the top level": _TOP_KEYS,
     "under `criteria`": Gate.__struct_fields__,
 }
+"""The error for a misplaced key uses this table to say where the key belongs."""
 
 
-def _known(place: str) -> Iterable[str]:
-    return _KNOWN.get(place.rpartition(".")[2].partition("[")[0], ())
+def _allowed_at(key_path: str) -> Iterable[str]:
+    """Return the keys or values that are allowed at a path such as ``runs[0].defaults.faults[2]``."""
+    last_part = key_path.rsplit(".", maxsplit=1)[-1]
+    key, _, _index = last_part.partition("[")
+    return _ALLOWED_UNDER.get(key, ())
 
 
 def ready() -> dict[str, Path]:
     """Return the campaigns that come with the package, by name."""
-    return {path.stem: path for path in sorted(READY.glob("*.yaml"))}
+    return {path.stem: path for path in sorted(BUILT_IN_DIRECTORY.glob("*.yaml"))}
 
 
 def load(path: Path) -> Campaign:
     """Load a campaign from a file, or a built-in campaign by name. Raises UsageError if it is invalid."""
-    if path.name == str(path) and not path.suffix and not path.exists():
-        if path.name not in ready():
-            raise UsageError(f"unknown campaign {path.name!r}{nearest(path.name, ready())}")
-        path = ready()[path.name]
+    is_bare_name = path.name == str(path) and not path.suffix
+    if is_bare_name and not path.exists():
+        path = _built_in_path(path.name)
     data = load_yaml(path, "a campaign file")
     if not isinstance(data, dict):
         raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `criteria`")
@@ -195,107 +203,56 @@ def load(path: Path) -> Campaign:
         raise UsageError(f"{path}: `name` is missing; every campaign needs a name")
     if "criteria" in data and "gate" in data:
         raise UsageError(f"{path}: `gate` is the old name of `criteria`; give only one")
-    key = "gate" if "gate" in data else "criteria"
-    if isinstance(gate := data.get(key), dict) and "min_bite" in gate:  # its name up to 0.4.0
-        if "min_effective" in gate:
-            raise UsageError(f"{path}: {key}: `min_bite` is the old name of `min_effective`; give only one")
-        gate["min_effective"] = gate.pop("min_bite")
-    _check_places(data, path)
-    others = {name: value for name, value in data.items() if name != "criteria"}
-    content = decode(others, Campaign, str(path), _known)
+    criteria_key = "gate" if "gate" in data else "criteria"
+    _rename_old_criteria(data.get(criteria_key), f"{path}: {criteria_key}")
+    _check_key_placement(data, path)
+    without_criteria = {key: value for key, value in data.items() if key != "criteria"}
+    campaign = decode(without_criteria, Campaign, str(path), _allowed_at)
     if "criteria" in data:
-        content.gate = decode(data, _Criteria, str(path), _known).criteria
-    for family in content.gate.min_effective if isinstance(content.gate.min_effective, dict) else ():
-        if family not in nemeses.names() and not family.endswith(".py"):
-            hint = nearest(nemeses.SYNONYMS.get(family, family).partition(":")[0], nemeses.names())
-            raise UsageError(f"{path}: {key}.min_effective: unknown nemesis {family!r}{hint}")
-    return content
+        campaign.gate = decode(data, _Criteria, str(path), _allowed_at).criteria
+    _check_fault_types(campaign.gate, f"{path}: {criteria_key}")
+    return campaign
 
 
-def _check_places(data: dict[Any, Any], path: Path) -> None:
+def _built_in_path(name: str) -> Path:
+    built_in = ready()
+    if name not in built_in:
+        raise UsageError(f"unknown campaign {name!r}{nearest(name, built_in)}")
+    return built_in[name]
+
+
+def _rename_old_criteria(criteria: object, location: str) -> None:
+    """Replace ``min_bite``, which releases up to 0.4.0 had, with ``min_effective``."""
+    if not isinstance(criteria, dict) or "min_bite" not in criteria:
+        return
+    if "min_effective" in criteria:
+        raise UsageError(f"{location}: `min_bite` is the old name of `min_effective`; give only one")
+    criteria["min_effective"] = criteria.pop("min_bite")
+
+
+def _check_key_placement(data: dict[Any, Any], path: Path) -> None:
     """Raise UsageError for a key of the campaign or of a group that belongs elsewhere."""
-    check_keys(data, _TOP_KEYS, _PLACES, str(path))
+    check_keys(data, _TOP_KEYS, _KEYS_BY_SECTION, str(path))
     groups = data.get("runs")
     if isinstance(groups, int):
         raise UsageError(f"{path}: runs: expected a list, got an integer; for a number of runs, use `seeds`")
-    for number, group in enumerate(groups if isinstance(groups, list) else ()):
+    if not isinstance(groups, list):
+        return
+    for index, group in enumerate(groups):
         if isinstance(group, dict):
-            check_keys(group, Group.__struct_fields__, _PLACES, f"{path}: runs[{number}]")
+            check_keys(group, Group.__struct_fields__, _KEYS_BY_SECTION, f"{path}: runs[{index}]")
 
 
-def _fields(given: dict[str, Any], place: str, source: str) -> None:
-    """Validate the fields of ``given`` one at a time, so that an error can name the invalid field."""
-    for name, value in given.items():
-        if name in FIXED:
-            raise UsageError(
-                f"{source}: {place}.{name}: this field cannot be set, because the campaign assigns it"
-            )
-        check_keys({name: value}, _SPEC_FIELDS, _PLACES, f"{source}: {place}")
-        if name not in _SPEC_FIELDS:
-            raise UsageError(f"{source}: {place}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
-        try:
-            decode(with_lists({name: value}), RunSpec, "", _known)
-        except UsageError as e:
-            raise UsageError(f"{source}: {place}.{str(e).removeprefix(': ')}") from e
-
-
-def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, Any]]:
-    check_keys(matrix, (*_SPEC_FIELDS, *FIXED), _PLACES, f"{source}: {place}")
-    cells = 1
-    for name, values in matrix.items():
-        if not isinstance(values, list):
-            raise UsageError(f"{source}: {place}.{name}: expected a list of values, got {values!r}")
-        if not values:
-            raise UsageError(f"{source}: {place}.{name}: the list is empty; expected at least one value")
-        for value in values:
-            if _DEFAULTS.get(name) == [] and not isinstance(with_lists({name: value})[name], list):
-                raise UsageError(
-                    f"{source}: {place}.{name}: expected a list of lists, one for each cell, got {value!r} in it"
-                )
-            _fields({name: value}, place, source)
-        cells *= len(values)
-        if cells > RUNS_MAX:
-            raise UsageError(f"{source}: {place}: more than {RUNS_MAX} combinations")
-    names = list(matrix)
-    return [dict(zip(names, row, strict=True)) for row in product(*matrix.values())]
-
-
-def _names(campaign: Campaign, groups: Sequence[Group], overrides: Overrides, source: str) -> list[str]:
-    """Return the name of each group of runs. An unnamed group is named by its 1-based position."""
-    names = [group.name or (str(n) if campaign.runs is not None else "") for n, group in enumerate(groups, 1)]
-    for name in overrides.groups:
-        if name not in names:
-            raise UsageError(f"{source}: unknown group {name!r}{nearest(name, [n for n in names if n])}")
-    for name in names:
-        if names.count(name) > 1:
-            raise UsageError(f"{source}: runs: two groups are named {name!r}")
-    return names
-
-
-def _seeds(campaign: Campaign, group: Group, overrides: Overrides, place: str, source: str) -> Sequence[int]:
-    """Return the seeds for a group of runs. The command line takes precedence over the group, then the campaign."""
-    seeds = _counted(campaign.seeds if group.seeds is None else group.seeds, overrides)
-    if not seeds:
-        raise UsageError(
-            f"{source}: {place if group.seeds is not None else ''}seeds: the list is empty; expected at "
-            "least one seed"
-        )
-    if seeds[-1] >= 1 << 63:
-        raise UsageError(f"{source}: seeds: the last seed, {seeds[-1]}, exceeds 2**63 - 1")
-    return seeds
-
-
-def _counted(seeds: int | Seeds | list[int], overrides: Overrides) -> Sequence[int]:
-    if overrides.seed is not None:
-        return (overrides.seed,)
-    if isinstance(seeds, int):
-        seeds = Seeds(count=seeds)
-    if isinstance(seeds, Seeds):
-        return range(seeds.start, seeds.start + (overrides.seeds or seeds.count))
-    if overrides.seeds is not None and overrides.seeds > len(seeds):
-        first = seeds[0] if seeds else 1
-        return range(first, first + overrides.seeds)
-    return seeds[: overrides.seeds]
+def _check_fault_types(criteria: Gate, location: str) -> None:
+    """Raise UsageError if ``min_effective`` names something that is neither a fault type nor a user's file."""
+    if not isinstance(criteria.min_effective, dict):
+        return
+    for name in criteria.min_effective:
+        if name in nemeses.names() or name.endswith(".py"):
+            continue
+        meant_type, _, _variant = nemeses.SYNONYMS.get(name, name).partition(":")
+        hint = nearest(meant_type, nemeses.names())
+        raise UsageError(f"{location}.min_effective: unknown nemesis {name!r}{hint}")
 
 
 def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]:
@@ -304,49 +261,52 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
     Runs are ordered by group, then by parameter combination (the last matrix field varies fastest), then by seed.
     """
     groups = [Group()] if campaign.runs is None else campaign.runs
-    names = _names(campaign, groups, overrides, source)
-    _fields(campaign.defaults, "defaults", source)
+    group_names = _group_names(campaign, overrides, source)
+    _check_fields(campaign.defaults, "defaults", source)
     planned: list[Planned] = []
     cell = 0
-    for n, (name, group) in enumerate(zip(names, groups, strict=True)):
-        place = f"runs[{n}]."
-        _fields(group.defaults, f"{place}defaults", source)
-        own = group.matrix is not None
+    for index, (group_name, group) in enumerate(zip(group_names, groups, strict=True)):
+        group_path = f"runs[{index}]"
+        _check_fields(group.defaults, f"{group_path}.defaults", source)
         matrix = campaign.matrix if group.matrix is None else group.matrix
-        cells = _cells(matrix, f"{place}matrix" if own else "matrix", source)
-        seeds = _seeds(campaign, group, overrides, place, source)
-        if len(planned) + len(cells) * len(seeds) > RUNS_MAX:
+        matrix_path = "matrix" if group.matrix is None else f"{group_path}.matrix"
+        combinations = _expand_matrix(matrix, matrix_path, source)
+        seeds = _group_seeds(campaign, group, overrides, group_path, source)
+        if len(planned) + len(combinations) * len(seeds) > RUNS_MAX:
             raise UsageError(f"{source}: the campaign exceeds the limit of {RUNS_MAX} runs")
-        signatures = _signatures(campaign, group, place, source)
+        stated_signatures = _stated_signatures(campaign, group, group_path, source)
+        if overrides.groups and group_name not in overrides.groups:
+            cell += len(combinations)  # Cells keep their numbers, whichever groups are selected.
+            continue
         expect = group.expect or campaign.expect
         vary = campaign.vary if group.vary is None else group.vary
         table = campaign.table if group.table is None else group.table
-        for values, setting in zip(cells, settings(matrix, cells), strict=True):
+        for combination, setting in zip(combinations, settings(matrix, combinations), strict=True):
             cell += 1
-            if overrides.groups and name not in overrides.groups:
-                continue
-            fields = {"name": campaign.name, **campaign.defaults, **group.defaults, **values}
-            if overrides.env is not None:
-                fields["env"] = overrides.env
-            if overrides.time_limit is not None:
-                fields["time_limit"] = overrides.time_limit
-            spec, sut = _resolved(fields, expect, source)
+            fields = _cell_fields(campaign, group, combination, overrides)
+            cell_spec, system = _resolve_spec(fields, expect, source)
             if expect == "valid":
-                spec = _with_thresholds(campaign.gate, spec)
-            seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
-            planned += [
-                Planned(
-                    len(planned) + i,
-                    cell,
-                    name,
-                    expect,
-                    varied(one, sut, fields) if vary and sut else one,
-                    _signatures_of(spec, sut) if signatures is None else signatures,
-                    setting,
-                    _rows(table, spec),
+                cell_spec = _with_thresholds(campaign.gate, cell_spec)
+            signatures = (
+                _bug_signatures(cell_spec, system) if stated_signatures is None else stated_signatures
+            )
+            rows = _table_rows(table, cell_spec)
+            for seed in seeds:
+                spec = msgspec.structs.replace(cell_spec, seed=seed)
+                if vary and system is not None:
+                    spec = varied(spec, system, fields)
+                planned.append(
+                    Planned(
+                        number=len(planned),
+                        cell=cell,
+                        group=group_name,
+                        expect=expect,
+                        spec=spec,
+                        signs=signatures,
+                        setting=setting,
+                        rows=rows,
+                    )
                 )
-                for i, one in enumerate(seeded)
-            ]
     if not planned:
         raise UsageError(f"{source}: the campaign has no runs; expected at least one")
     if not overrides.groups:
@@ -354,8 +314,184 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
     return planned
 
 
-def _rows(table: dict[str, str], spec: RunSpec) -> dict[str, str]:
-    """Return the rows of ``table`` whose faults a run may inject. It may choose any variant of a bare type."""
+def _group_names(campaign: Campaign, overrides: Overrides, source: str) -> list[str]:
+    """Return the name of each group of runs, and check that the selected groups exist.
+
+    An unnamed group is named by its position, counted from 1. A campaign without ``runs`` is one group named "".
+    """
+    if campaign.runs is None:
+        names = [""]
+    else:
+        names = [group.name or str(position) for position, group in enumerate(campaign.runs, 1)]
+    for selected in overrides.groups:
+        if selected not in names:
+            hint = nearest(selected, [name for name in names if name])
+            raise UsageError(f"{source}: unknown group {selected!r}{hint}")
+    for name in names:
+        if names.count(name) > 1:
+            raise UsageError(f"{source}: runs: two groups are named {name!r}")
+    return names
+
+
+def _check_fields(fields: dict[str, Any], key_path: str, source: str) -> None:
+    """Validate the fields of a run one at a time, so that an error can name the invalid field."""
+    location = f"{source}: {key_path}"
+    for name, value in fields.items():
+        if name in FIXED:
+            raise UsageError(f"{location}.{name}: this field cannot be set, because the campaign assigns it")
+        check_keys({name: value}, _SPEC_FIELDS, _KEYS_BY_SECTION, location)
+        if name not in _SPEC_FIELDS:
+            raise UsageError(f"{location}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
+        try:
+            decode(with_lists({name: value}), RunSpec, "", _allowed_at)
+        except UsageError as error:
+            field_and_problem = str(error).removeprefix(": ")
+            raise UsageError(f"{location}.{field_and_problem}") from error
+
+
+def _expand_matrix(matrix: dict[str, Any], key_path: str, source: str) -> list[dict[str, Any]]:
+    """Validate a matrix, and return every combination of its values."""
+    location = f"{source}: {key_path}"
+    check_keys(matrix, (*_SPEC_FIELDS, *FIXED), _KEYS_BY_SECTION, location)
+    combinations = 1
+    for name, values in matrix.items():
+        if not isinstance(values, list):
+            raise UsageError(f"{location}.{name}: expected a list of values, got {values!r}")
+        if not values:
+            raise UsageError(f"{location}.{name}: the list is empty; expected at least one value")
+        for value in values:
+            if name in _LIST_FIELDS and not _is_read_as_list(name, value):
+                raise UsageError(
+                    f"{location}.{name}: expected a list of lists, one for each cell, got {value!r} in it"
+                )
+            _check_fields({name: value}, key_path, source)
+        combinations *= len(values)
+        if combinations > RUNS_MAX:
+            raise UsageError(f"{location}: more than {RUNS_MAX} combinations")
+    return [dict(zip(matrix, values, strict=True)) for values in product(*matrix.values())]
+
+
+def _is_read_as_list(name: str, value: object) -> bool:
+    """Return whether a field's value is a list, or a shorthand that ``with_lists`` turns into one."""
+    expanded = with_lists({name: value})
+    return isinstance(expanded[name], list)
+
+
+def _group_seeds(
+    campaign: Campaign, group: Group, overrides: Overrides, group_path: str, source: str
+) -> Sequence[int]:
+    """Return the seeds for a group of runs. The command line takes precedence over the group, then the campaign."""
+    if group.seeds is None:
+        seeds = _expand_seeds(campaign.seeds, overrides)
+        key_path = "seeds"
+    else:
+        seeds = _expand_seeds(group.seeds, overrides)
+        key_path = f"{group_path}.seeds"
+    if not seeds:
+        raise UsageError(f"{source}: {key_path}: the list is empty; expected at least one seed")
+    if seeds[-1] > SEED_MAX:
+        raise UsageError(f"{source}: seeds: the last seed, {seeds[-1]}, exceeds 2**63 - 1")
+    return seeds
+
+
+def _expand_seeds(seeds: int | Seeds | list[int], overrides: Overrides) -> Sequence[int]:
+    if overrides.seed is not None:
+        return (overrides.seed,)
+    if isinstance(seeds, int):
+        seeds = Seeds(count=seeds)
+    if isinstance(seeds, Seeds):
+        count = overrides.seeds or seeds.count
+        return range(seeds.start, seeds.start + count)
+    if overrides.seeds is None:
+        return seeds
+    if overrides.seeds <= len(seeds):
+        return seeds[: overrides.seeds]
+    # The list is too short for ``--seeds``, so consecutive seeds replace it.
+    first = seeds[0] if seeds else 1
+    return range(first, first + overrides.seeds)
+
+
+def _stated_signatures(campaign: Campaign, group: Group, group_path: str, source: str) -> list[str] | None:
+    """Validate and return the signatures that a group expects, or None if the file specifies none."""
+    if group.signs is None:
+        signatures = campaign.signs
+        location = f"{source}: signs"
+    else:
+        signatures = group.signs
+        location = f"{source}: {group_path}.signs"
+    # A group that is expected to be valid may inherit signatures, because they may be meant for other groups.
+    is_inherited = group.signs is None and campaign.runs is not None
+    expect = group.expect or campaign.expect
+    if signatures and expect == "valid" and not is_inherited:
+        raise UsageError(f"{location}: this key is allowed only with `expect: invalid`")
+    for signature in signatures or ():
+        _check_signature(signature, location)
+    return signatures
+
+
+def _check_signature(signature: str, location: str) -> None:
+    """Raise UsageError unless ``signature`` names a checker and one of its anomaly types."""
+    checker, _, anomaly = signature.partition(":")
+    with as_usage_error(LookupError, f"{location}: {signature!r}: "):
+        anomaly_types = checkers.create(checker).anomalies
+    # The anomaly of a failed assertion is named after the user's function, so only its suffix is known.
+    is_failed_assertion = ANY_FAILED in anomaly_types and anomaly.endswith(SUFFIX)
+    if anomaly not in anomaly_types and not is_failed_assertion:
+        hint = nearest(anomaly, anomaly_types)
+        raise UsageError(f"{location}: checker {checker} has no anomaly type {anomaly!r}{hint}")
+
+
+def _bug_signatures(spec: RunSpec, system: SystemUnderTest | None) -> list[str]:
+    """Return the signatures by which the run's planted bug is caught; empty if it has no such bug."""
+    if system is None or not spec.bug:
+        return []
+    bug = system.bugs.get(spec.bug)
+    if bug is None:
+        return []
+    return [":".join(signature) for signature in bug.caught_by]
+
+
+def _cell_fields(
+    campaign: Campaign, group: Group, combination: dict[str, Any], overrides: Overrides
+) -> Fields:
+    """Merge the fields of a cell's runs. Later sources take precedence."""
+    fields = {"name": campaign.name, **campaign.defaults, **group.defaults, **combination}
+    if overrides.env is not None:
+        fields["env"] = overrides.env
+    if overrides.time_limit is not None:
+        fields["time_limit"] = overrides.time_limit
+    return fields
+
+
+def _resolve_spec(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
+    """Fill in the defaults of a cell's runs. Return their settings and their system, or None if it cannot load."""
+    spec = decode(with_lists(fields), RunSpec, source, _allowed_at)
+    try:
+        under_test(spec)
+    except UsageError:  # Checking the plan reports this later, with the name of the group.
+        return spec, None
+    if expect == "valid":
+        defaults = CAMPAIGN
+    elif has_faults(spec):
+        defaults = EXPECTED_UNDER_FAULTS
+    else:
+        defaults = EXPECTED_FAILURE
+    with as_usage_error(UsageError, f"{source}: "):
+        return resolve_with_system(fields, defaults)
+
+
+def _with_thresholds(criteria: Gate, spec: RunSpec) -> RunSpec:
+    """Add the thresholds of the pass criteria to a run's checker options. The run's own options take precedence."""
+    thresholds = {name: getattr(criteria, name) for name in LIMITS if getattr(criteria, name) is not None}
+    own_options = spec.options.get("checker", {})
+    if not thresholds or not isinstance(own_options, dict):
+        return spec
+    checker_options = {**thresholds, **own_options}
+    return msgspec.structs.replace(spec, options={**spec.options, "checker": checker_options})
+
+
+def _table_rows(table: dict[str, str], spec: RunSpec) -> dict[str, str]:
+    """Return the rows of ``table`` whose faults a run may inject. A run with ``kill`` may inject ``kill:leader``."""
     return {
         label: fault
         for label, fault in table.items()
@@ -363,44 +499,22 @@ def _rows(table: dict[str, str], spec: RunSpec) -> dict[str, str]:
     }
 
 
+def is_variant_of(variant: str, fault: str) -> bool:
+    """Return whether ``variant``, such as ``kill:leader``, is ``fault`` or one of its variants."""
+    fault_type, _, _ = variant.partition(":")
+    return fault in (variant, fault_type)
+
+
 def _check_table(campaign: Campaign, planned: Sequence[Planned], source: str) -> None:
     """Raise UsageError for a row of a ``table`` whose fault no run injects."""
-    used = {row for run in planned for row in run.rows.items()}
+    used_rows = {row for run in planned for row in run.rows.items()}
     injected = sorted({name for run in planned for name in run.spec.disturbances()})
-    for table in (campaign.table, *(group.table or {} for group in campaign.runs or ())):
+    group_tables = [group.table for group in campaign.runs or () if group.table]
+    for table in (campaign.table, *group_tables):
         for label, fault in table.items():
-            if (label, fault) not in used:
-                raise UsageError(
-                    f"{source}: table: {label!r}: no run of this row injects {fault!r}{nearest(fault, injected)}"
-                )
-
-
-def _signatures(campaign: Campaign, group: Group, place: str, source: str) -> list[str] | None:
-    """Validate and return the ``checker:anomaly`` pairs that a group expects, or None if the file specifies none."""
-    own = group.signs is not None
-    signatures = group.signs if own else campaign.signs
-    at = f"{source}: {place if own else ''}signs"
-    if signatures and (group.expect or campaign.expect) == "valid" and (own or campaign.runs is None):
-        raise UsageError(f"{at}: this key is allowed only with `expect: invalid`")
-    for signature in signatures or ():
-        name, _, anomaly = signature.partition(":")
-        with as_usage_error(LookupError, f"{at}: {signature!r}: "):
-            found = checkers.create(name).anomalies
-        if anomaly not in found and not (ANY_FAILED in found and anomaly.endswith(SUFFIX)):
-            raise UsageError(f"{at}: checker {name} has no anomaly type {anomaly!r}{nearest(anomaly, found)}")
-    return signatures
-
-
-def _resolved(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
-    spec = decode(with_lists(fields), RunSpec, source, _known)
-    try:
-        under_test(spec)
-    except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
-        return spec, None
-    expected = EXPECTED_UNDER_FAULTS if has_faults(spec) else EXPECTED_FAILURE
-    entry = CAMPAIGN if expect == "valid" else expected
-    with as_usage_error(UsageError, f"{source}: "):
-        return resolve_with_system(fields, entry)
+            if (label, fault) not in used_rows:
+                hint = nearest(fault, injected)
+                raise UsageError(f"{source}: table: {label!r}: no run of this row injects {fault!r}{hint}")
 
 
 def has_faults(spec: RunSpec) -> bool:
@@ -411,74 +525,64 @@ def without_faults(spec: RunSpec) -> RunSpec:
     return msgspec.structs.replace(spec, nemesis=[], faults=[], heal="all", upgrade_from=None)
 
 
-def _signatures_of(spec: RunSpec, sut: SystemUnderTest | None) -> list[str]:
-    bug = sut.bugs.get(spec.bug) if sut and spec.bug else None
-    return [":".join(signature) for signature in bug.caught_by] if bug is not None else []
-
-
-def _with_thresholds(gate: Gate, spec: RunSpec) -> RunSpec:
-    """Add the campaign's pass thresholds (``gate``) to the run's checker options. Options set on the run take
-    precedence.
-    """
-    limits = {name: limit for name in LIMITS if (limit := getattr(gate, name)) is not None}
-    own = spec.options.get("checker", {})
-    if not limits or not isinstance(own, dict):
-        return spec
-    return msgspec.structs.replace(spec, options={**spec.options, "checker": {**limits, **own}})
-
-
 def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
-    """Return the baseline runs (no faults, no planted bug): one per system, workload, environment and cluster
-    size.
+    """Return a run without faults or planted bug for each system, workload, environment and cluster size.
 
-    Real-time baselines are kept short. A run that is expected to be invalid without a planted bug gets no
-    baseline, because its settings allow anomalies (such as stale reads) even without faults.
+    A run that is expected to be invalid without a planted bug gets no baseline, because its settings allow
+    anomalies (such as stale reads) even without faults.
     """
-    found: dict[str, RunSpec] = {}
+    by_subject: dict[bytes, RunSpec] = {}
     for run in planned:
         spec = run.spec
         if run.expect == "invalid" and spec.bug is None:
             continue
-        key = msgspec.json.encode(
-            [
-                spec.system,
-                spec.bin,
-                spec.args,
-                spec.workload,
-                spec.env,
-                spec.nodes,
-                spec.functions,
-                spec.version,
-            ]
-        ).decode()
-        if key not in found:
-            limit = spec.time_limit if spec.simulated else min(spec.time_limit, 5.0)
-            found[key] = msgspec.structs.replace(without_faults(spec), bug=None, time_limit=limit)
-    return list(found.values())
+        system = [spec.system, spec.bin, spec.args, spec.functions, spec.version]
+        subject = msgspec.json.encode([system, spec.workload, spec.env, spec.nodes])  # Lists cannot be keys.
+        if subject not in by_subject:
+            time_limit = spec.time_limit if spec.simulated else min(spec.time_limit, REAL_BASELINE_S_MAX)
+            by_subject[subject] = msgspec.structs.replace(
+                without_faults(spec), bug=None, time_limit=time_limit
+            )
+    return list(by_subject.values())
 
 
-LATER = (
-    *("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares"),
-    *("promises", "groups", "drivers", "always", "eventually", "checks", "version", "upgrade_from", "setup"),
+LATER_FIELDS = (
+    "always",
+    "checkers",
+    "checks",
     "checks_from",
+    "drivers",
+    "eventually",
+    "groups",
+    "histories",
+    "invariants",
+    "liars",
+    "operations",
+    "promises",
+    "recovery_s",
+    "setup",
+    "spares",
+    "upgrade_from",
+    "version",
 )
-"""Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
+"""These fields of a RunSpec were added after the first release. The digest omits them if they are empty."""
 
 
 def digest(planned: Sequence[Planned]) -> str:
     """Compute the SHA-256 of the plan. An interrupted campaign can be resumed only if its plan is still the same."""
-    content: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
-    for run in content:
-        del run["setting"], run["rows"], run["recipe"]  # labels, which do not change a run
-        del run["spec"]["long_fault"]  # campaigns that began before it was a default can be continued
-        run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
-        if run["spec"]["heal"] == "all":
-            del run["spec"]["heal"]
-        # Hash an unset fault interval as its default, as older releases did, so that their campaigns can be resumed.
-        run["spec"]["interval"] = run["spec"]["interval"] or INTERVAL_S
-    return sha256(msgspec.json.encode(content)).hexdigest()
+    runs: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
+    for run in runs:
+        del run["setting"], run["rows"], run["recipe"]  # These are labels, which do not change a run.
+        run["spec"] = _as_older_releases_hashed(run["spec"])
+    return sha256(msgspec.json.encode(runs)).hexdigest()
 
 
-def is_variant_of(variant: str, fault: str) -> bool:
-    """Return whether ``variant``, such as ``kill:leader``, is ``fault`` or one of its variants."""
-    return fault in (variant, variant.partition(":")[0])
+def _as_older_releases_hashed(spec: dict[str, Any]) -> dict[str, Any]:
+    """Return a run's fields in the form that older releases hashed, so that their campaigns can be resumed."""
+    fields = {name: value for name, value in spec.items() if value or name not in LATER_FIELDS}
+    del fields["long_fault"]
+    if fields["heal"] == "all":
+        del fields["heal"]
+    if not fields["interval"]:
+        fields["interval"] = INTERVAL_S
+    return fields
