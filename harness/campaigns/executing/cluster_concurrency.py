@@ -26,43 +26,57 @@ from harness.running.recording.resource_use import STARVED, STARVED_MIN_S, Use, 
 from nemeses.crash_points import SWEEPS
 
 UNLIMITED_RATE = 1e6
-"""the rate of a run whose clients send as fast as the system responds"""
-CPU_SHARE, MEMORY_SHARE = 0.9, 0.5
-"""the shares of the machine's CPUs and available memory that the clusters may use together"""
-PER_CORE, USUAL_NODES = 4, 3
-"""The most clusters for each CPU at first, because a single cluster says little about what runs use. It is
-proportionally fewer for clusters of more than the usual nodes.
-"""
-GROWTH, PER_CORE_MAX = 2, 16
-"""Each run that ends allows this many more clusters, up to this many for each CPU: their starts come in bursts."""
+"""At this request rate, a run's clients send as fast as the system responds."""
+
+CPU_SHARE = 0.9
+"""All clusters together may use this share of the machine's CPUs."""
+MEMORY_SHARE = 0.5
+"""All clusters together may use this share of the available memory."""
+CLUSTERS_PER_CPU_AT_FIRST = 4
+"""At first, at most this many clusters run for each CPU, because one run says little about what runs use."""
+CLUSTERS_ADDED_PER_RUN = 2
+"""Each run that ends allows this many more clusters. The number grows slowly because starts come in bursts."""
+CLUSTERS_PER_CPU_MAX = 16
+"""However little runs use, at most this many clusters run for each CPU."""
+USUAL_NODES = 3
+"""The limits for each CPU apply to clusters of up to this many nodes. Larger ones count proportionally more."""
+
 FREE_SHARE = 0.75
 """If less than this share of the CPUs is left for the clusters, the machine has other work."""
-LEAST_SHARE, FEWEST = 0.25, 2
-"""If other work leaves no CPU idle, a machine still runs this share of its clusters, and two of those that fit."""
-BUSY = 3.0
-"""more ``contention`` than this means much other work. If idle time is unknown, it halves the number of clusters"""
+BUSY_SHARE_MIN = 0.25
+"""Even if other work leaves no CPU idle, a machine runs this share of the clusters that fit on it."""
+BUSY_CLUSTERS_MIN = 2
+"""Even if other work leaves no CPU idle, a machine runs this many clusters, provided that they fit on it."""
+OVERLOAD_CONTENTION = 3.0
+"""A machine is overloaded if a run's ``Use.contention`` exceeds this."""
+OVERLOAD_SHARE = 0.5
+"""An overloaded machine whose idle time is unknown runs this share of the clusters that fit on it."""
+
 STARVED_MARGIN = 2
-"""a second of starvation may prolong an outage by this many seconds"""
+"""One second of CPU starvation may prolong an outage by this many seconds."""
 RECENT = 8
-"""the number of clusters follows the verdicts of this many recent runs"""
+"""The number of clusters depends on the verdicts of this many recent runs."""
 RECENT_USES = 24
-"""and the use of this many, which differ much in their rates"""
+"""The use of one cluster is estimated from this many recent runs, because their request rates differ widely."""
 GAP_S = (0.1, 5.0)
-"""the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
+"""The time between the starts of two clusters is within these bounds, unless a start is known to take longer."""
 FIRST_GAP_S = 0.5
-"""that time, if the use of runs is not known"""
+"""Clusters start this many seconds apart until the use of a run has been measured."""
+DIVISOR_MIN = 0.001
+"""Measured divisors are raised to this value, because a measurement may be zero."""
 
 
 def most_clusters(spec: RunSpec, sut: SystemUnderTest | None = None) -> int:
     """Return how many clusters of this system can run at once. Runs over SSH would share the hosts.
 
-    A guest takes a whole CPU, and has its own ports and files.
+    A virtual machine takes a whole CPU, and has its own ports and files.
     """
     if spec.traits.is_guest:
         return math.ceil(cores())
     if spec.traits.has_remote_hosts:
         return 1
-    return (sut or under_test(spec)).max_clusters or CLUSTERS_MAX
+    system = under_test(spec) if sut is None else sut
+    return system.max_clusters or CLUSTERS_MAX
 
 
 def saturates(spec: RunSpec) -> bool:
@@ -71,75 +85,93 @@ def saturates(spec: RunSpec) -> bool:
 
 
 def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
-    """Return whether a lack of CPU may explain all anomalies of a run.
+    """Return whether a lack of CPU may explain all anomalies of a run."""
+    use = entry.use
+    if entry.verdict != "invalid" or use is None or use.starved < STARVED:
+        return False
 
-    An ``eventually`` check and an application's drivers have a long time to pass, so they are doubted only if the
-    machine was busy throughout.
-    A node that does not come back in a sweep is not doubted, because a replay may miss the moment of its crash.
-    Nor is a lasting error of a single node, which waits for no other, or an outage that is overdue by far more than
-    the run was starved.
-    """
-    if entry.verdict != "invalid" or entry.use is None or entry.use.starved < STARVED:
+    # A rerun may miss the moment at which a sweep crashed a node that then could not restart.
+    is_sweep = any(name in SWEEPS for name in spec.nemesis)
+    if is_sweep and "startup:panic" in entry.anomalies:
         return False
-    if "startup:panic" in entry.anomalies and any(name in SWEEPS for name in spec.nemesis):
+
+    # A single node waits for no other, so slowness does not explain an error that lasts.
+    if spec.nodes == 1 and _has_lasting_error(entry, spec):
         return False
-    if spec.nodes == 1 and any(one.is_lasting_error(is_embedded=is_embedded(spec)) for one in entry.failures):
+
+    explainable_delay_s = spec.op_timeout + STARVED_MARGIN * max(STARVED_MIN_S, use.starved_s)
+    if entry.overdue_s > explainable_delay_s:
         return False
-    if entry.overdue_s > spec.op_timeout + STARVED_MARGIN * max(STARVED_MIN_S, entry.use.starved_s):
+
+    # An application's drivers and ``eventually`` checks have so long to pass that only an overload can fail them.
+    if spec.drivers and under_test(spec).is_application and not is_overloaded(use):
         return False
-    if spec.drivers and under_test(spec).is_application and not is_overloaded(entry.use):
-        return False
-    eventually = spec.eventually if is_overloaded(entry.use) else ()
-    return all(is_timing(signature, eventually, entry.timing) for signature in entry.anomalies)
+    doubted_checks = spec.eventually if is_overloaded(use) else ()
+    return all(is_timing(signature, doubted_checks, entry.timing) for signature in entry.anomalies)
+
+
+def _has_lasting_error(entry: Entry, spec: RunSpec) -> bool:
+    return any(failure.is_lasting_error(is_embedded=is_embedded(spec)) for failure in entry.failures)
 
 
 def overdue_s(results: Iterable[Result]) -> float:
     """Return by how much the worst outage outlasted the time allowed; 0 if there was none."""
-    found = (one.facts for result in results if result.verdict == "invalid" for one in result.anomalies)
-    overdue_ns = (
-        facts.until_ns - max(facts.since_ns or 0, facts.healthy_since_ns or 0) - facts.allowance_ns
-        for facts in found
-        if facts.until_ns and facts.allowance_ns
-    )
-    return round(max((0, *overdue_ns)) / SECOND, 3)
+    anomalies = [anomaly for result in results if result.verdict == "invalid" for anomaly in result.anomalies]
+    worst_ns = 0
+    for anomaly in anomalies:
+        facts = anomaly.facts
+        if facts.until_ns and facts.allowance_ns:
+            # The allowance begins with the outage or, if that is later, when the last fault was healed.
+            began_ns = max(facts.since_ns or 0, facts.healthy_since_ns or 0)
+            worst_ns = max(worst_ns, facts.until_ns - began_ns - facts.allowance_ns)
+    return round(worst_ns / SECOND, 3)
 
 
-def separate_failures(found: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
-    """Return a run's failures, without a second one that the first or a lack of CPU may explain.
-
-    An ``eventually`` check fails with any outage. Mere timeouts would need a rerun, which such a run does not get.
-    """
-    if found and is_timing(found[0].sign, spec.eventually, entry.timing):
-        return [found[0]]
-    is_starved = entry.use is not None and entry.use.is_starved
-    return [*found[:1], *(one for one in found[1:] if one.has_cause or not is_starved)]
+def separate_failures(failures: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
+    """Return a run's worst failure, and those further ones that neither it nor a lack of CPU may explain."""
+    if not failures:
+        return []
+    worst, *others = failures
+    if is_timing(worst.sign, spec.eventually, entry.timing):
+        # Any outage also fails an ``eventually`` check, so the others may be mere consequences.
+        return [worst]
+    if _is_starved(entry):
+        # Mere timeouts would need a rerun to be confirmed, and a run with a worse failure gets none.
+        others = [failure for failure in others if failure.has_cause]
+    return [worst, *others]
 
 
 def is_spoiled(entry: Entry, spec: RunSpec) -> bool:
     """Return whether a lack of CPU may have cost a run its verdict."""
-    is_starved = entry.use is not None and entry.use.is_starved
-    return is_doubtful(entry, spec) or (entry.verdict == "unknown" and is_starved)
+    if entry.verdict == "unknown":
+        return _is_starved(entry)
+    return is_doubtful(entry, spec)
+
+
+def _is_starved(entry: Entry) -> bool:
+    return entry.use is not None and entry.use.is_starved
 
 
 def is_overloaded(use: Use) -> bool:
-    return use.contention > BUSY
+    return use.contention > OVERLOAD_CONTENTION
 
 
 def is_timing(signature: str, eventually: Iterable[str], recorded: Container[str] = ()) -> bool:
-    """Return whether a slow machine can cause this anomaly. A failure of these checks counts as one.
+    """Return whether a slow machine can cause the anomaly with this signature.
 
-    ``recorded`` has the run's ``timing_signs``, without which only the built-in checkers' are known.
+    It can if the anomaly is the failure of one of the checks in ``eventually``, or if its checker declares so.
+    ``recorded`` is the run's ``Entry.timing``. Without it, only the declarations of built-in checkers are known.
     """
-    late = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
-    return signature in late or signature in recorded or declared.of_signature(signature).is_timing
+    of_checks = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
+    return signature in of_checks or signature in recorded or declared.of_signature(signature).is_timing
 
 
 class SideBySide:
-    """The clusters that are running, and the limit on their number.
+    """Tracks the clusters that are running, and limits their number.
 
-    ``clusters`` is the number that the user asked for. If it is None, the number follows from what runs use,
-    beginning with ``use``. Either way it is at most ``most``. ``start_s`` is how long a cluster of
-    ``nodes`` takes to start.
+    ``clusters`` is the number that the user asked for. If it is None, the number follows from the resources that
+    runs use, of which ``use`` is a first measurement. Either way it is at most ``most``. A cluster has ``nodes``
+    nodes, and takes ``start_s`` to start.
     """
 
     def __init__(
@@ -151,70 +183,96 @@ class SideBySide:
         nodes: int = USUAL_NODES,
     ) -> None:
         self.machines = 1
-        """how many machines share the runs"""
+        """The runs are spread over this many machines."""
         self.guests = 0
-        """how many clusters run here that are not registered, but count against the limit"""
+        """Other users of this machine are running this many clusters, which count against the limit."""
         self._stated = clusters
-        self._most = self._allowed = most
+        self._ceiling = most
+        """The limit never exceeds this. Failed starts lower it."""
+        self._original_ceiling = most
         self._start_s = start_s
-        self._weight = max(nodes, USUAL_NODES) / USUAL_NODES
-        self._measured = 0
-        """how many runs have ended with a known use"""
-        self._available = None if use is None or use.idle is None else use.idle + use.load
-        """the CPUs that other work left for the clusters during the latest run"""
-        self._uses = deque([use] if use is not None else [], RECENT_USES)
-        self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
-        self._running: dict[str, bool] = {}
-        """name of a job -> whether another cluster ran at the same time"""
-        self._saturating: set[str] = set()
-        self._beside_saturating: set[str] = set()
-        """the jobs that saw no idle CPU because of a saturating run, and not because of other work"""
-        self._before_cut: set[str] = set()
-        """the jobs that began before the limit was last lowered, and so say nothing about the new one"""
-        self._next_start = 0.0
+        self._relative_size = max(nodes, USUAL_NODES) / USUAL_NODES
+        # The machine's size matters only if the user has stated no number.
+        self._cores = cores() if clusters is None else 1.0
+        self._memory_mb = free_memory_mb() if clusters is None else 0
+
+        self._uses: deque[Use] = deque(maxlen=RECENT_USES)
+        self._measured_runs = 0
+        self._available_cores: float | None = None
+        """Other work left this many CPUs for the clusters during the latest run. It is None if that is unknown."""
+        if use is not None:
+            self._uses.append(use)
+            if use.idle is not None:
+                self._available_cores = use.idle + use.load
         self._spoiled: deque[bool] = deque(maxlen=RECENT)
+        """For each recent run, this says whether sharing the CPUs cost it its verdict."""
+
+        self._running: dict[str, bool] = {}
+        """For the name of each running job, this says whether another cluster has run at the same time."""
+        self._saturating: set[str] = set()
+        """These running jobs take all the CPU that they can get."""
+        self._beside_saturating: set[str] = set()
+        """These jobs saw no idle CPU because of a saturating run, and not because of other work."""
+        self._begun_before_halving: set[str] = set()
+        """These jobs began before the limit was last halved, and so say nothing about the new limit."""
+        self._next_start = 0.0
 
     @property
     def limit(self) -> int:
+        """How many clusters may run at once, on all machines together."""
         if self._stated is not None or not self._uses:
-            return min(self._most, self._stated or 1)
-        memory_mb = max(1, *(use.memory_mb for use in self._uses))
-        allowed = min(PER_CORE * self._cores + GROWTH * self._measured, PER_CORE_MAX * self._cores)
-        fitting = min(
-            round(CPU_SHARE * self._cores / max(self._load, 0.001)),
-            int(MEMORY_SHARE * self._memory_mb / memory_mb),
-            int(allowed / self._weight),
-        )
-        share = 1.0
-        if self._available is None:  # the clusters themselves cause contention too, so it tells less
-            share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
-        elif self._available < FREE_SHARE * self._cores:
-            share = min(1.0, max(LEAST_SHARE, FEWEST / max(1, fitting), self._available / self._cores))
-        clusters = max(1, math.ceil(share * fitting))
-        wasted = clusters * sum(self._spoiled) // RECENT
-        return min(self._most, max(1, clusters - wasted) * self.machines)
+            return min(self._ceiling, self._stated or 1)
+        fitting = self._fitting_on_idle_machine()
+        clusters = max(1, math.ceil(self._share_left_by_other_work(fitting) * fitting))
+        without_verdicts = clusters * sum(self._spoiled) // RECENT
+        per_machine = max(1, clusters - without_verdicts)
+        return min(self._ceiling, per_machine * self.machines)
+
+    def _fitting_on_idle_machine(self) -> int:
+        by_cpu = round(CPU_SHARE * self._cores / max(self._cores_per_cluster, DIVISOR_MIN))
+        cluster_memory_mb = max(1, *(use.memory_mb for use in self._uses))
+        by_memory = int(MEMORY_SHARE * self._memory_mb / cluster_memory_mb)
+        ramp = CLUSTERS_PER_CPU_AT_FIRST * self._cores + CLUSTERS_ADDED_PER_RUN * self._measured_runs
+        usual_clusters = min(ramp, CLUSTERS_PER_CPU_MAX * self._cores)
+        by_ramp = int(usual_clusters / self._relative_size)
+        return min(by_cpu, by_memory, by_ramp)
+
+    def _share_left_by_other_work(self, fitting: int) -> float:
+        """Return the share of the ``fitting`` clusters that may run beside the machine's other work."""
+        if self._available_cores is None:
+            # Contention is only a fallback, because the clusters themselves cause some of it.
+            contention = fmean(use.contention for use in self._uses)
+            return OVERLOAD_SHARE if contention > OVERLOAD_CONTENTION else 1.0
+        if self._available_cores >= FREE_SHARE * self._cores:
+            return 1.0
+        available_share = self._available_cores / self._cores
+        least_share = max(BUSY_SHARE_MIN, BUSY_CLUSTERS_MIN / max(1, fitting))
+        return min(1.0, max(least_share, available_share))
 
     @property
-    def _load(self) -> float:
-        """The CPUs that one cluster uses. A long run counts for more, because it keeps its place for longer."""
-        return sum(use.cpu_s for use in self._uses) / max(0.001, sum(use.elapsed_s for use in self._uses))
+    def _cores_per_cluster(self) -> float:
+        """The CPUs that one cluster uses, on average over the time of the recent runs."""
+        cpu_s = sum(use.cpu_s for use in self._uses)
+        elapsed_s = sum(use.elapsed_s for use in self._uses)
+        return cpu_s / max(DIVISOR_MIN, elapsed_s)
 
     def displaced_s(self, use: Use) -> float:
         """Return how much of other clusters' time a run took, by using more than its share of the CPUs."""
-        share = cores() * self.machines / self.limit
-        return max(0.0, use.cpu_s / share - use.elapsed_s)
+        fair_cores = cores() * self.machines / self.limit
+        duration_on_fair_cores_s = use.cpu_s / fair_cores
+        return max(0.0, duration_on_fair_cores_s - use.elapsed_s)
 
     def count(self, *, spoiled: bool) -> None:
         """Note whether sharing the CPUs has cost a run its verdict.
 
-        Starved runs still find bugs, so the limit falls only by as many clusters as have lately given no verdicts.
+        Starved runs still find bugs, so the limit falls only by the share of recent runs that had no verdict.
         """
         self._spoiled.append(spoiled)
 
     def in_words(self) -> str:
         """Say how many clusters run at once, and what one uses."""
         pace = "one cluster at a time" if self.limit == 1 else f"{self.limit} clusters at once"
-        if self._stated is not None or self._most == 1 or not self._uses:
+        if self._stated is not None or self._ceiling == 1 or not self._uses:
             return pace
         use = self._uses[-1]
         idle = "" if use.idle is None else f", with {use.idle:.1f} CPUs idle"
@@ -237,12 +295,15 @@ class SideBySide:
 
     def wait_s(self) -> float:
         """Return how long a cluster that begins now would have to wait for its turn to start."""
-        return max(0.0, self._next_start - time.monotonic()) if self._running else 0.0
+        if not self._running:
+            return 0.0
+        return max(0.0, self._next_start - time.monotonic())
 
     def begin(self, name: str, *, is_saturating: bool = False) -> float:
-        """Register a cluster, and return the seconds that it must wait. At most one cluster per CPU is starting."""
+        """Register a job's cluster. Return the seconds that it must wait, so that one per CPU starts at a time."""
         wait_s = self.wait_s()
-        self._running = dict.fromkeys((*self._running, name), bool(self._running))
+        is_shared = bool(self._running)
+        self._running = dict.fromkeys([*self._running, name], is_shared)
         if is_saturating:
             self._saturating.add(name)
         if self._saturating:
@@ -251,37 +312,41 @@ class SideBySide:
         return wait_s
 
     def _gap_s(self) -> float:
-        """Return how long the machine may be busy with a start, which needs no more CPU time than a whole run."""
+        """Return the time between two starts on one machine, which is how long a start keeps its CPUs busy."""
         shortest_s, longest_s = GAP_S
         if not self._uses:
-            return max(min(FIRST_GAP_S, longest_s), self._start_s / cores())
-        cpu_s = fmean(use.cpu_s for use in self._uses)
-        busy_s = min(cpu_s, self._start_s or longest_s * cores())
+            first_gap_s = min(FIRST_GAP_S, longest_s)
+            return max(first_gap_s, self._start_s / cores())
+        start_cpu_s = self._start_s if self._start_s > 0 else longest_s * cores()
+        run_cpu_s = fmean(use.cpu_s for use in self._uses)
+        busy_s = min(start_cpu_s, run_cpu_s)  # A start needs no more CPU time than a whole run.
         return max(shortest_s, busy_s / cores())
 
     def end(self, name: str, use: Use | None = None) -> bool:
         """Note that a cluster has ended, and return whether another one ran at the same time."""
         if use is not None and self._stated is None:
             self._uses.append(use)
-            self._measured += 1
+            self._measured_runs += 1
             if use.idle is not None and name not in self._beside_saturating:
-                ours = math.ceil(max(1, len(self._running) + self.guests) / self.machines)
-                self._available = use.idle + self._load * ours
+                clusters = max(1, len(self._running) + self.guests)
+                clusters_per_machine = math.ceil(clusters / self.machines)
+                self._available_cores = use.idle + self._cores_per_cluster * clusters_per_machine
         self._saturating.discard(name)
         self._beside_saturating.discard(name)
         return self._running.pop(name, False)
 
     def halve(self, name: str) -> bool:
-        """Halve the limit because of the job ``name``, unless it began under a higher one. Return whether it did."""
-        if name in self._before_cut:
-            self._before_cut.remove(name)
+        """Halve the limit because of the job ``name``, unless it began under a higher one. Return whether it fell."""
+        if name in self._begun_before_halving:
+            self._begun_before_halving.remove(name)
             return False
-        before, self._most = self.limit, max(1, self.limit // 2)
-        self._before_cut = set(self._running)
-        return self.limit < before
+        limit_before = self.limit
+        self._ceiling = max(1, limit_before // 2)
+        self._begun_before_halving = set(self._running)
+        return self.limit < limit_before
 
     def recover(self, name: str, clusters: int = 1) -> None:
-        """Give back some ``clusters`` that ``halve`` took, because of a job that began after the last cut."""
-        if name not in self._before_cut:
-            self._most = min(self._allowed, self._most + clusters)
-        self._before_cut.discard(name)
+        """Give back some ``clusters`` that ``halve`` took, unless the job ``name`` began before it took them."""
+        if name not in self._begun_before_halving:
+            self._ceiling = min(self._original_ceiling, self._ceiling + clusters)
+        self._begun_before_halving.discard(name)

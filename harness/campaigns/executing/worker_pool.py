@@ -1,7 +1,8 @@
 """Local worker processes, each executing one run at a time.
 
-Workers are forked from a warm server (harness/live/forking.py) or spawned, so no thread state leaks from the parent.
-They ignore Ctrl-C, which the parent handles, and exit when their pipe to the parent closes.
+Workers are spawned, or forked from a server that has already imported the harness (harness/live/forking.py). Either
+way no thread state leaks from the parent. They ignore Ctrl-C, which the parent handles, and exit when their pipe to
+the parent closes.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ T = TypeVar("T")
 A = TypeVar("A")
 
 IDLE_S = 60.0
-"""a process that gets nothing to do for this long ends"""
+"""A worker exits if it gets nothing to do for this many seconds."""
 EXIT_S = 2.0
-"""how long an idle process may take to exit; a user's driver may wait for a dead server when Python exits"""
+"""An idle worker is killed if it takes longer to exit, as when a client library waits for a dead server."""
 _STARTING = Lock()
-"""keeps a new worker from inheriting the pipe of another"""
+"""Workers are spawned under this lock, so that none inherits the pipe of another."""
 
 
 class IdleExitError(DiedError):
@@ -45,13 +46,13 @@ class RunProcess:
     """A local worker process. It runs functions in its main thread, where signal-based resource limits work."""
 
     def __init__(self, server: ForkServer | None = None) -> None:
-        here, there = socket.socketpair()
-        for end in (here, there):
-            end.setblocking(True)  # even if the user has set a default timeout
-        self._pipe = Connection(here.detach())
+        parent_end, child_end = socket.socketpair()
+        for end in (parent_end, child_end):
+            end.setblocking(True)  # The user's code may have set a default timeout.
+        self._pipe = Connection(parent_end.detach())
         # This process closes its copy of the child's end. Otherwise the pipe would stay open when the child dies.
-        with there:
-            self._process = _spawned(there) if server is None else server.fork([], {}, there.fileno())
+        with child_end:
+            self._process = _spawn(child_end) if server is None else server.fork([], {}, child_end.fileno())
 
     @property
     def alive(self) -> bool:
@@ -62,10 +63,11 @@ class RunProcess:
         try:
             self._pipe.send((function, argument))
             result: T = self._pipe.recv()
-        except (EOFError, OSError) as e:
+        except (EOFError, OSError) as error:
             status = self._process.wait()
-            error = DiedError if status else IdleExitError
-            raise error(f"the worker process executing this run died with exit status {status}") from e
+            error_type = IdleExitError if status == 0 else DiedError
+            message = f"the worker process executing this run died with exit status {status}"
+            raise error_type(message) from error
         return result
 
     def end(self) -> None:
@@ -82,9 +84,10 @@ class RunProcess:
         self._process.terminate()
 
 
-def _spawned(pipe: socket.socket) -> subprocess.Popen[bytes]:
+def _spawn(pipe: socket.socket) -> subprocess.Popen[bytes]:
+    """Start this module as a program. Its arguments are the pipe's descriptor and the user's ``PYTHONPATH``."""
     with _STARTING, pipe:
-        pipe.set_inheritable(not is_linux())  # Windows has no ``pass_fds``
+        pipe.set_inheritable(not is_linux())  # Windows has no ``pass_fds``.
         arguments = [str(pipe.fileno()), os.environ.get("PYTHONPATH", "")]
         return subprocess.Popen(
             [sys.executable, "-P", "-m", "splitbrain_loader", __name__, *arguments],
@@ -105,18 +108,18 @@ class Processes:
         self._server = server
         self._idle: list[RunProcess] = []
         self._busy: set[RunProcess] = set()
-        self._over = False
+        self._has_ended = False
 
     def call(self, function: Callable[[A], T], argument: A) -> T:
         """Return ``function(argument)`` from an idle process or a new one. May be called from any thread."""
         try:
-            return self._called(self._taken(), function, argument)
+            return self._call_in(self._take_process(), function, argument)
         except IdleExitError:
-            return self._called(RunProcess(self._server), function, argument)
+            return self._call_in(RunProcess(self._server), function, argument)
 
-    def _called(self, process: RunProcess, function: Callable[[A], T], argument: A) -> T:
+    def _call_in(self, process: RunProcess, function: Callable[[A], T], argument: A) -> T:
         self._busy.add(process)
-        if self._over:
+        if self._has_ended:
             process.interrupt()
         try:
             result = process.call(function, argument)
@@ -125,8 +128,9 @@ class Processes:
         self._idle.append(process)
         return result
 
-    def _taken(self) -> RunProcess:
-        with suppress(IndexError):
+    def _take_process(self) -> RunProcess:
+        """Return an idle worker that is still alive, or else a new one."""
+        with suppress(IndexError):  # Another thread may empty the list between a test and a ``pop``.
             while True:
                 process = self._idle.pop()
                 if process.alive:
@@ -136,13 +140,13 @@ class Processes:
 
     def stop_idle(self) -> None:
         """Stop the idle workers, so that later calls start new ones with freshly imported code."""
-        with suppress(IndexError):
+        with suppress(IndexError):  # Another thread may empty the list between a test and a ``pop``.
             while True:
                 self._idle.pop().end()
 
     def end(self) -> None:
         """Terminate all workers, aborting any runs in progress."""
-        self._over = True
+        self._has_ended = True
         for process in tuple(self._busy):
             process.interrupt()
         self.stop_idle()
@@ -159,9 +163,12 @@ class LocalPool:
     def __init__(self, runs: int, server: ForkServer | None = None) -> None:
         self._runs = runs
         self._closing = ExitStack()
-        server = self._closing.enter_context(server or warm_server()) if is_linux() else None
-        self._processes = Processes(server)
-        self._threads = ThreadPoolExecutor(runs, "splitbrain-run")
+        if is_linux():
+            server = warm_server() if server is None else server
+            self._processes = Processes(self._closing.enter_context(server))
+        else:
+            self._processes = Processes()
+        self._threads = ThreadPoolExecutor(runs, thread_name_prefix="splitbrain-run")
 
     def __enter__(self) -> Self:
         return self
@@ -169,7 +176,7 @@ class LocalPool:
     def __exit__(self, *_: object) -> None:
         self._processes.end()
         self._threads.shutdown()
-        self._processes.stop_idle()
+        self._processes.stop_idle()  # These workers finished a call while the pool was ending.
         self._closing.close()
 
     def interrupt(self) -> None:
@@ -184,14 +191,14 @@ class LocalPool:
         return 1
 
     def begin(self, job: Job | Batch) -> Future[Any]:
-        return self._threads.submit(self._processes.call, _attempt, job)
+        return self._threads.submit(self._processes.call, _attempt_in_worker, job)
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
         del job
         return future.result()
 
 
-def _attempt(job: Job | Batch) -> Any:
+def _attempt_in_worker(job: Job | Batch) -> Any:
     with cleaning_up(job):
         return attempt(job)
 
@@ -202,22 +209,24 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
     if job.spec.simulated:
         yield
         return
-    # Linux may divide the CPUs between sessions. Each node has its own, so workers that shared one would starve.
-    with suppress(PermissionError, AttributeError):  # it has one already, or this is Windows
+    # Linux may divide the CPUs equally between sessions, and each node has a session of its own. So that workers
+    # are not starved, each gets its own session too.
+    with suppress(PermissionError, AttributeError):  # It has a session already, or this is Windows.
         os.setsid()
-    terminated, parent = Event(), os.getppid()
-    before = signal.signal(signal.SIGTERM, lambda *_: terminated.set())
+    terminated = Event()
+    parent_pid = os.getppid()
+    previous_handler = signal.signal(signal.SIGTERM, lambda *_: terminated.set())
     try:
-        with cut_off_when(lambda: terminated.is_set() or os.getppid() != parent):
+        with cut_off_when(lambda: terminated.is_set() or os.getppid() != parent_pid):
             yield
     finally:
-        signal.signal(signal.SIGTERM, before)
+        signal.signal(signal.SIGTERM, previous_handler)
 
 
-def work(pipe: Connection) -> None:
+def serve_calls(pipe: Connection) -> None:
     """Call the functions that arrive on the pipe and send back results, until it closes or idles for ``IDLE_S``."""
-    signal.signal(signal.SIGINT, lambda *_: None)  # nodes would inherit SIG_IGN
-    # The file systems of all runs are forked from one server.
+    signal.signal(signal.SIGINT, lambda *_: None)  # Unlike SIG_IGN, a handler is not inherited by nodes.
+    # The server from which the runs' LazyFS file systems are forked lasts as long as the worker.
     with lazyfs.SERVER, suppress(EOFError, OSError):
         while pipe.poll(IDLE_S):
             function, argument = pipe.recv()
@@ -225,12 +234,17 @@ def work(pipe: Connection) -> None:
 
 
 def main(arguments: list[str]) -> None:
-    work(Connection(int(arguments[0])))
+    """Run a worker. The first argument is the descriptor of its pipe. The fork server calls this too."""
+    serve_calls(Connection(int(arguments[0])))
 
 
 if __name__ == "__main__":
-    # The parent's ``sys.path`` is not for nodes: there, a client file ``db.py`` would hide the package ``db``.
-    del os.environ["PYTHONPATH"]
-    os.environ.update({"PYTHONPATH": sys.argv[2]} if sys.argv[2] else {})
-    gc.freeze()  # the modules stay, so neither a run nor the exit needs to scan them
+    # ``_spawn`` passed the parent's ``sys.path`` as PYTHONPATH. Nodes must inherit the user's own value instead, or
+    # a client file ``db.py`` would hide the package ``db`` from them.
+    user_python_path = sys.argv[2]
+    if user_python_path:
+        os.environ["PYTHONPATH"] = user_python_path
+    else:
+        del os.environ["PYTHONPATH"]
+    gc.freeze()  # The imported modules are never freed, so the garbage collector need not scan them.
     main(sys.argv[1:])

@@ -1,4 +1,4 @@
-"""A campaign's HTML report, from ``campaign.json``."""
+"""Writes a campaign's HTML report from its ``campaign.json``."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from urllib.parse import quote
 
 import msgspec
 
+from harness.campaigns.criteria.conclusion import Conclusion
 from harness.campaigns.criteria.expected_bugs import Hunt
-from harness.campaigns.failures.distinct_failures import distinct
+from harness.campaigns.failures.distinct_failures import Distinct, distinct
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.fault_table import default_table, fault_table
 from harness.campaigns.results import caveats, histograms
@@ -25,12 +26,24 @@ from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
 from harness.limitations import WEAKLY, Effect, having
 from harness.report import assets, run_report
+from harness.storage import shrunk
 from harness.storage.logs import read_templates
-from harness.storage.shrunk import FOLDER, SECOND
 from harness.storage.store import CAMPAIGN_FILE, run_argument
 
 ROWS_MAX = 3000
+"""The table of runs has at most this many rows."""
 TREND_MAX = 200
+"""The table of the trend has at most this many recent executions of the campaign."""
+BARS_MAX = 60
+"""The chart of the trend has at most this many bars."""
+BAR_FILL = 0.8
+"""A bar takes this share of its slot's width, and the rest is the gap to the next one."""
+WHY_MAX = 400
+"""The reason for a run's verdict is shortened to this many characters."""
+MEANING_MAX = 200
+"""If a run's reason stands in for the meaning of a failure, it is shortened to this many characters."""
+REWRITTEN_MAX = 5
+"""For each signature, the reports of this many failed runs get a comparison with the logs of valid runs."""
 
 
 class Row(msgspec.Struct):
@@ -43,109 +56,152 @@ class Row(msgspec.Struct):
 
     @property
     def why(self) -> str:
-        return prose.shorten(self.run.why, 400)
+        return prose.shorten(self.run.why, WHY_MAX)
 
     @property
     def fault_effects(self) -> str:
-        by_type = sorted(self.run.bite.items())
+        """How many of the planned faults of each type took effect, as in ``kill 3 of 4, pause 2 of 2``."""
         return ", ".join(
-            f"{name} {n.effective} of {n.effective + n.ineffective + n.unfired}" for name, n in by_type
+            f"{fault_type} {effects.effective} of {effects.injected + effects.unfired}"
+            for fault_type, effects in sorted(self.run.bite.items())
         )
 
     @property
     def command(self) -> str:
-        """The command that makes the report of a valid run that has none, and otherwise repeats the run."""
-        is_stored = self.run.kept and self.run.verdict == "valid" and not self.link
-        return f"splitbrain {'report' if is_stored else 'replay'} {run_argument(self.directory)}"
-
-
-REWRITTEN_MAX = 5
-
-
-def _compare_logs(folder: Path) -> None:
-    """Rewrite the reports of the first failures of each kind, which were written before later runs had passed."""
-    runs = read_templates(folder).values()
-    passed, written = {run.system for run in runs if run.verdict == "valid"}, Counter[str]()
-    for run in runs:
-        if run.verdict == "invalid" and run.system in passed and written[run.sign] < REWRITTEN_MAX:
-            written[run.sign] += 1
-            for place in (folder / run.run, folder / run.run / FOLDER):
-                if place.resolve().is_relative_to(folder.resolve()) and (place / "report.html").is_file():
-                    with suppress(UsageError):
-                        run_report(place)
+        """The command that writes the report of a valid run that has none, or else the one that repeats the run."""
+        lacks_only_report = self.run.kept and self.run.verdict == "valid" and not self.link
+        subcommand = "report" if lacks_only_report else "replay"
+        return f"splitbrain {subcommand} {run_argument(self.directory)}"
 
 
 def campaign_report(folder: Path) -> Path:
     """Write the campaign's ``report.html`` and return its path. Raises UsageError if ``folder`` has no campaign."""
-    state = _read(folder / CAMPAIGN_FILE)
+    state = _read_state(folder / CAMPAIGN_FILE)
     _compare_logs(folder)
-    runs, tried = state.runs, state.tried
-    caught = {hunt.cell for hunt in state.hunts if hunt.caught}
+    runs = state.runs
     conclusion = state.gate.conclusion(state.code)
-    blamed = {run for criterion in conclusion.unmet for run in criterion.runs}
-    rows = [_row(run, folder, expected=_expected(run, caught) and run.folder not in blamed) for run in runs]
-    baseline = [_row(run, folder, expected=_expected(run, caught)) for run in state.baseline]
-    kept, dropped = _limit_rows(rows)
-    short = tried.short if tried else None
-    long = [run for run in runs if short is None or run.group != SHORT]
-    workloads = tried.by_workload if tried and tried.by_workload else by_workload(long)
-    limitations = caveats.limitations(runs, tried)
+    rows, baseline_rows = _run_rows(state, conclusion, folder)
+    table = fault_table(runs, conclusion) or default_table(runs, conclusion)
+
+    # Only a hunt records its coverage. It counts its short runs there, because few of them have an entry.
+    coverage = state.tried
+    short = coverage.short if coverage else None
+    long_runs = runs if short is None else [run for run in runs if run.group != SHORT]
+    short_failures = {} if short is None else short.failures
+    workloads = coverage.by_workload if coverage and coverage.by_workload else by_workload(long_runs)
+
+    limitations = caveats.limitations(runs, coverage)
+    is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)
+    # An inconclusive limitation is already listed as a criterion that is not met.
+    listed_limitations = [
+        limitation for limitation in limitations if limitation.effect is not Effect.INCONCLUSIVE
+    ]
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
         state=state,
         conclusion=conclusion,
         running=state.state == "running",
-        tally=_tally(long, short),
+        tally=_tally(long_runs, short),
         labels=LABELS,
-        extent=_extent(figures(long), state.hunts, short),
-        fault_tables=list((fault_table(runs, conclusion) or default_table(runs, conclusion)).parts()),
-        by_directory={row.run.folder: row for row in (*rows, *baseline)},
+        extent=_describe_extent(figures(long_runs), state.hunts, short),
+        fault_tables=list(table.parts()),
+        by_directory={row.run.folder: row for row in (*rows, *baseline_rows)},
         elections=histograms.elections(runs),
         fault_lengths=histograms.fault_lengths(runs),
-        minimized=_minimized(runs, folder),
+        minimized=_minimized_rows(runs, folder),
         short=short,
         workloads=workloads,
-        limitations=[
-            one for one in limitations if one.effect is not Effect.INCONCLUSIVE
-        ],  # those are criteria
-        weakly=WEAKLY if conclusion.verdict == "valid" and having(limitations, Effect.WEAK) else "",
-        code=tried.code if tried else None,
-        failures=_failures(runs, folder, short.failures if short is not None else {}),
-        known=[(one.line, _link(folder, one.folder)) for one in state.known],
-        cells=_cells(runs),
-        tried=_coverage(tried) if tried else None,
-        rows=kept,
-        dropped=dropped,
-        baseline=baseline,
+        limitations=listed_limitations,
+        weakly=WEAKLY if is_weak else "",
+        code=coverage.code if coverage else None,
+        failures=_failure_rows(runs, folder, short_failures),
+        known=[(failure.line, _report_link(folder, failure.folder)) for failure in state.known],
+        cells=_configuration_rows(runs),
+        tried=_coverage_values(coverage) if coverage else None,
+        rows=sorted(rows, key=_unexpected_first)[:ROWS_MAX],
+        dropped=max(len(rows) - ROWS_MAX, 0),
+        baseline=baseline_rows,
         trend=state.trend[-TREND_MAX:],
         bars=bars([execution.counts for execution in state.trend]),
     )
     return assets.write(folder / "report.html", text)
 
 
-def _read(path: Path) -> State:
+def _read_state(path: Path) -> State:
     try:
         state = msgspec.json.decode(path.read_bytes(), type=State)
-    except (FileNotFoundError, NotADirectoryError) as e:
-        raise UsageError(f"{path.parent}: not a campaign directory: campaign.json is missing") from e
-    except msgspec.MsgspecError as e:
-        raise UsageError(f"{path}: not a campaign: {e}") from e
+    except (FileNotFoundError, NotADirectoryError) as error:
+        raise UsageError(f"{path.parent}: not a campaign directory: campaign.json is missing") from error
+    except msgspec.MsgspecError as error:
+        raise UsageError(f"{path}: not a campaign: {error}") from error
     for run in state.runs:
-        if run.verdict == "invalid" and run.anomalies and not run.sign:  # early releases stored none
+        # Early releases did not store which of a run's anomalies is the worst.
+        if run.verdict == "invalid" and run.anomalies and not run.sign:
             run.sign = run.anomalies[0]
     return state
 
 
-def _expected(run: Entry, caught: AbstractSet[int]) -> bool:
-    """Return whether a run had the expected verdict.
+def _compare_logs(campaign: Path) -> None:
+    """Rewrite the reports of the first failures of each kind, so that they compare their logs with all valid runs.
 
-    ``caught`` holds the cells (configurations run with several seeds) in which some seed detected the planted bug.
-    All runs of such a cell count as expected.
+    When such a report was first written, no valid run may have existed yet.
     """
+    records = read_templates(campaign).values()
+    systems_with_valid_run = {record.system for record in records if record.verdict == "valid"}
+    rewritten: Counter[str] = Counter()
+    for record in records:
+        is_comparable = record.verdict == "invalid" and record.system in systems_with_valid_run
+        if is_comparable and rewritten[record.sign] < REWRITTEN_MAX:
+            rewritten[record.sign] += 1
+            _rewrite_report(campaign / record.run, campaign)
+            _rewrite_report(campaign / record.run / shrunk.FOLDER, campaign)
+
+
+def _rewrite_report(directory: Path, campaign: Path) -> None:
+    is_inside_campaign = directory.resolve().is_relative_to(campaign.resolve())
+    if is_inside_campaign and (directory / "report.html").is_file():
+        with suppress(UsageError):
+            run_report(directory)
+
+
+def _report_link(campaign: Path, directory: str) -> str:
+    """Return the URL of the report in one of the campaign's directories; "" if there is none."""
+    has_report = bool(directory) and (campaign / directory / "report.html").is_file()
+    return f"{quote(directory)}/report.html" if has_report else ""
+
+
+def _run_rows(state: State, conclusion: Conclusion, campaign: Path) -> tuple[list[Row], list[Row]]:
+    """Return a row for each run, and a row for each baseline run."""
+    caught_cells = {hunt.cell for hunt in state.hunts if hunt.caught}
+    violating = {directory for criterion in conclusion.unmet for directory in criterion.runs}
+    rows = []
+    for run in state.runs:
+        expected = _has_expected_verdict(run, caught_cells) and run.folder not in violating
+        rows.append(_row(run, campaign, expected=expected))
+    baseline_rows = [
+        _row(run, campaign, expected=_has_expected_verdict(run, caught_cells)) for run in state.baseline
+    ]
+    return rows, baseline_rows
+
+
+def _row(run: Entry, campaign: Path, *, expected: bool) -> Row:
+    return Row(run, _report_link(campaign, run.folder), expected, campaign / run.folder)
+
+
+def _has_expected_verdict(run: Entry, caught_cells: AbstractSet[int]) -> bool:
+    """Return whether a run went as expected. One that is meant to fail did if any seed of its cell was caught."""
     if run.failed:
         return False
-    return run.cell in caught if run.expect == "invalid" else run.verdict == "valid"
+    if run.expect == "invalid":
+        return run.cell in caught_cells
+    return run.verdict == "valid"
+
+
+def _unexpected_first(row: Row) -> tuple[bool, bool]:
+    """Sort unexpected verdicts before expected ones, and among each, the runs that found a failure first."""
+    found_failure = row.run.standing in ("invalid", "expected")
+    return row.expected, not found_failure
 
 
 def _tally(runs: Sequence[Entry], short: ShortRuns | None = None) -> RunTally:
@@ -156,126 +212,138 @@ def _tally(runs: Sequence[Entry], short: ShortRuns | None = None) -> RunTally:
     return tally
 
 
-def _extent(total: Figures, hunted: Sequence[Hunt], short: ShortRuns | None) -> str:
+def _describe_extent(total: Figures, expected_failures: Sequence[Hunt], short: ShortRuns | None) -> str:
     """Say how much the runs tested. ``total`` excludes a hunt's short runs."""
-    operations, ok = total.operations, total.ok
+    short_runs = 0 if short is None else short.runs
     parts = []
-    if short is not None and short.runs:
-        parts.append(prose.count(short.runs, "short run"))
-    if operations:
-        where = f" in {prose.count(total.runs, 'long run')}" if parts else ""
-        parts.append(
-            f"{prose.count(operations, 'operation')}{where}, {100 * ok / operations:.1f} % of them ok"
-        )
-    if hunted:
-        bugs = "planted bug" if all(hunt.bug for hunt in hunted) else "expected failure"
-        caught = sum(hunt.caught for hunt in hunted)
-        parts.append(f"{caught} of {prose.count(len(hunted), bugs)} caught")
+    if short_runs:
+        parts.append(prose.count(short_runs, "short run"))
+    if total.operations:
+        operations = prose.count(total.operations, "operation")
+        if short_runs:
+            operations += f" in {prose.count(total.runs, 'long run')}"
+        parts.append(f"{operations}, {100 * total.ok / total.operations:.1f} % of them ok")
+    if expected_failures:
+        noun = "planted bug" if all(failure.bug for failure in expected_failures) else "expected failure"
+        caught = sum(failure.caught for failure in expected_failures)
+        parts.append(f"{caught} of {prose.count(len(expected_failures), noun)} caught")
     return "; ".join(parts)
 
 
-def _link(folder: Path, directory: str) -> str:
-    """Return the URL of the report in one of the campaign's directories; "" if there is none."""
-    has_report = bool(directory) and (folder / directory / "report.html").is_file()
-    return f"{quote(directory)}/report.html" if has_report else ""
-
-
-def _row(run: Entry, folder: Path, *, expected: bool) -> Row:
-    return Row(run, _link(folder, run.folder), expected, folder / run.folder)
-
-
-def _limit_rows(rows: list[Row]) -> tuple[list[Row], int]:
-    """Return at most ``ROWS_MAX`` rows, unexpected verdicts first, and the number of rows omitted."""
-    ordered = sorted(rows, key=lambda row: (row.expected, row.run.standing not in ("invalid", "expected")))
-    return ordered[:ROWS_MAX], max(len(rows) - ROWS_MAX, 0)
-
-
-def _cell(run: Entry) -> tuple[str, str, str, str]:
-    """Return the combination that a run tests: system with its bug, workload, nemesis, environment."""
-    bug = f", bug {run.bug}" if run.bug else ""
-    return f"{run.system}{bug}", run.task, run.faults, run.env
-
-
-def _cells(runs: Sequence[Entry]) -> list[tuple[str, str, str, str, RunTally]]:
+def _configuration_rows(runs: Sequence[Entry]) -> list[tuple[str, str, str, str, RunTally]]:
     """Return a row per configuration: (system, workload, nemesis, environment, the counts of its runs)."""
-    cells: dict[tuple[str, str, str, str], list[Entry]] = {}
+    runs_by_configuration: dict[tuple[str, str, str, str], list[Entry]] = {}
     for run in runs:
-        cells.setdefault(_cell(run), []).append(run)
-    return [(*key, _tally(cells[key])) for key in sorted(cells)]
+        system = f"{run.system}, bug {run.bug}" if run.bug else run.system
+        configuration = (system, run.task, run.faults, run.env)
+        runs_by_configuration.setdefault(configuration, []).append(run)
+    return [
+        (*configuration, _tally(runs_by_configuration[configuration]))
+        for configuration in sorted(runs_by_configuration)
+    ]
 
 
-def _failures(runs: Sequence[Entry], folder: Path, short: dict[str, int]) -> list[dict[str, str]]:
-    """Group unexpected failures by their identity, and return a table row for each group.
+def _failure_rows(
+    runs: Sequence[Entry], campaign: Path, short_failures: dict[str, int]
+) -> list[dict[str, str]]:
+    """Return a table row for each distinct unexpected failure. Safety violations come before those of liveness.
 
-    ``short`` counts the failed short runs, of which ``runs`` has only the first few.
+    ``short_failures`` counts a hunt's failed short runs by signature. ``runs`` has only the first few of them.
     """
-    found = []
-    kinds = [(kind.identity, kind.runs) for kind in distinct(run for run in runs if run.expect == "valid")]
-    late = {failure for failure, alike in kinds if alike[0].is_liveness or is_late(failure.sign)}
-    for failure, alike in sorted(kinds, key=lambda kind: kind[0] in late):
-        first, signature = alike[0], failure.sign
-        is_worst = failure == first.failures[0]
-        smallest = f"{first.folder}/{FOLDER if is_worst else SECOND}"
-        found.append(
-            {
-                "sign": str(failure),
-                "meaning": str((is_worst and first.meaning) or declared.of_signature(signature).meaning)
-                or prose.shorten(first.why or signature, 200),
-                "runs": prose.count(
-                    sum(run.group != SHORT for run in alike) + short[signature]
-                    if signature in short
-                    else len(alike),
-                    "run",
-                ),
-                "what": f"{first.task} under {first.faults}",
-                "seed": str(first.seed),
-                "link": _link(folder, first.folder),
-                "smallest": quote(smallest) if _link(folder, smallest) else "",
-            }
-        )
-    return found
+    failures = distinct(run for run in runs if run.expect == "valid")
+    safety = [failure for failure in failures if not _violates_liveness(failure)]
+    liveness = [failure for failure in failures if _violates_liveness(failure)]
+    return [_failure_row(failure, campaign, short_failures) for failure in (*safety, *liveness)]
 
 
-def _minimized(runs: Sequence[Entry], folder: Path) -> list[Row]:
-    """Return the expected failures that have been minimized, each with a link to the minimized run's report."""
-    links = [(run, _link(folder, f"{run.folder}/{FOLDER}")) for run in runs if run.standing == "expected"]
-    return [Row(run, link, expected=True, directory=folder / run.folder) for run, link in links if link]
+def _violates_liveness(failure: Distinct) -> bool:
+    return failure.runs[0].is_liveness or is_late(failure.identity.sign)
 
 
-def _coverage(tried: Tried) -> dict[str, Any]:
-    """Return template values for a hunt's coverage: how often each workload and each kind of fault was exercised."""
+def _failure_row(failure: Distinct, campaign: Path, short_failures: dict[str, int]) -> dict[str, str]:
+    first_run = failure.runs[0]
+    signature = failure.identity.sign
+    is_worst_of_run = failure.identity == first_run.failures[0]
 
-    def rows(counts: dict[str, int]) -> list[tuple[str, int]]:
-        return sorted(counts.items(), key=lambda row: (row[1], row[0]))
+    # An entry records the meaning of its worst failure only.
+    meaning = first_run.meaning if is_worst_of_run else ""
+    if not meaning:
+        meaning = declared.of_signature(signature).meaning
+    if not meaning:
+        meaning = prose.shorten(first_run.why or signature, MEANING_MAX)
 
-    workloads, shapes = rows(tried.workloads), rows(tried.shapes)
-    judged, effective = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
-    changes = tried.leader_changes
-    points = tried.points
-    short = tried.short
-    done = (
-        f"{judged} of {prose.count(len(workloads), 'workload')} got a definite verdict in at least one run",
-        f"{effective} of {prose.count(len(shapes), 'fault variant')} took effect",
-        *([f"the leader changed {prose.count(changes, 'time')}"] if changes else []),
-        *([f"short runs {short.points_summary}"] if short and short.points_summary else []),
-        *([f"sweeps {points.summary}"] if points else []),
-    )
+    if signature in short_failures:
+        long_runs = [run for run in failure.runs if run.group != SHORT]
+        run_count = len(long_runs) + short_failures[signature]
+    else:
+        run_count = len(failure.runs)
+
+    subdirectory = shrunk.FOLDER if is_worst_of_run else shrunk.SECOND
+    minimized = f"{first_run.folder}/{subdirectory}"
     return {
-        "workloads": workloads,
-        "shapes": shapes,
-        "done": f"{prose.listing(done)}.",
-        "unreached": tried.unreached,
+        "sign": str(failure.identity),
+        "meaning": meaning,
+        "runs": prose.count(run_count, "run"),
+        "what": f"{first_run.task} under {first_run.faults}",
+        "seed": str(first_run.seed),
+        "link": _report_link(campaign, first_run.folder),
+        "smallest": quote(minimized) if _report_link(campaign, minimized) else "",
     }
 
 
+def _minimized_rows(runs: Sequence[Entry], campaign: Path) -> list[Row]:
+    """Return the expected failures that have been minimized, each with a link to the minimized run's report."""
+    rows = []
+    for run in runs:
+        if run.standing != "expected":
+            continue
+        link = _report_link(campaign, f"{run.folder}/{shrunk.FOLDER}")
+        if link:
+            rows.append(Row(run, link, expected=True, directory=campaign / run.folder))
+    return rows
+
+
+def _coverage_values(coverage: Tried) -> dict[str, Any]:
+    """Return template values for a hunt's coverage: how often each workload and each fault variant was exercised."""
+    workloads = _rarest_first(coverage.workloads)
+    variants = _rarest_first(coverage.shapes)
+    checked = sum(count > 0 for _, count in workloads)
+    effective = sum(count > 0 for _, count in variants)
+    achievements = [
+        f"{checked} of {prose.count(len(workloads), 'workload')} got a definite verdict in at least one run",
+        f"{effective} of {prose.count(len(variants), 'fault variant')} took effect",
+    ]
+    if coverage.leader_changes:
+        achievements.append(f"the leader changed {prose.count(coverage.leader_changes, 'time')}")
+    if coverage.short and coverage.short.points_summary:
+        achievements.append(f"short runs {coverage.short.points_summary}")
+    if coverage.points:
+        achievements.append(f"sweeps {coverage.points.summary}")
+    return {
+        "workloads": workloads,
+        "shapes": variants,
+        "done": f"{prose.listing(achievements)}.",
+        "unreached": coverage.unreached,
+    }
+
+
+def _rarest_first(counts: dict[str, int]) -> list[tuple[str, int]]:
+    names = sorted(counts, key=lambda name: (counts[name], name))
+    return [(name, counts[name]) for name in names]
+
+
 def bars(trend: Sequence[RunTally]) -> list[tuple[float, ...]]:
-    """Return a trend bar per execution: (left, width, valid, invalid and unknown heights), in percent."""
-    rows = trend[-60:]
-    if len(rows) < 2:
+    """Return a bar for each recent execution: (left, width, valid, invalid and unknown heights), in percent."""
+    executions = trend[-BARS_MAX:]
+    if len(executions) <= 1:  # One execution shows no trend.
         return []
-    width = 100 / len(rows)
-    out = []
-    for n, counts in enumerate(rows):
-        bad, unsure = (100 * runs / max(counts.runs, 1) for runs in (counts.invalid, counts.unknown))
-        out.append(tuple(round(x, 2) for x in (n * width, width * 0.8, 100 - bad - unsure, bad, unsure)))
-    return out
+    slot_width = 100 / len(executions)
+    chart = []
+    for index, tally in enumerate(executions):
+        runs = max(tally.runs, 1)
+        invalid = 100 * tally.invalid / runs
+        unknown = 100 * tally.unknown / runs
+        valid = 100 - invalid - unknown
+        bar = (index * slot_width, slot_width * BAR_FILL, valid, invalid, unknown)
+        chart.append(tuple(round(percent, 2) for percent in bar))
+    return chart

@@ -18,16 +18,17 @@ from harness.limitations import WEAKLY
 from splitbrain_io.printable import printable
 
 FAILURES_MAX = 20
+"""The summary lists at most this many runs to investigate."""
 TREND_MAX = 10
+"""The summary lists at most this many recent executions of the campaign."""
 
-VERDICTS = "results"
-KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "effective faults")
-FAILURES = ("verdict", "group", "system", "workload", "seed", "why", "replay")
-BASELINE = ("system", "workload", "env", "verdict", "operations", "ok")
-TREND = (
+KIND_HEADINGS = ("group", "system", "workload", "nemesis", "env", "runs", "results", "ok", "effective faults")
+FAILURE_HEADINGS = ("verdict", "group", "system", "workload", "seed", "why", "replay")
+BASELINE_HEADINGS = ("system", "workload", "env", "verdict", "operations", "ok")
+TREND_HEADINGS = (
     "started",
     "runs",
-    VERDICTS,
+    "results",
     "operations",
     "ok",
     "recovery (s)",
@@ -35,112 +36,22 @@ TREND = (
     "effective faults",
 )
 
-
-_MARKUP = re.compile(r"[\\`*\[\]<|~$&]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#>+=-]", re.IGNORECASE)
-"""the characters with which Markdown or GitHub begin markup or a link"""
-_LINK_START = re.compile(r"(?<!\\)\]\(")
-"""where the target of one of our links begins. In all other text, ``escaped`` has put a backslash before ``]``."""
-
-
-def escaped(text: str) -> str:
-    """Escape text. A word joiner keeps GitHub from linking mentions, issue numbers and mail addresses."""
-    escaped = _MARKUP.sub(r"\\\g<0>", printable(" ".join(text.split())))
-    return re.sub(r"(?<=[@#])(?=\w)", "&#8288;", escaped.replace("\\<", "&lt;"))
-
-
-def markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
-    lines = [f"| {' | '.join(head)} |", f"|{'---|' * len(head)}"]
-    return [*lines, *(f"| {' | '.join(escaped(c) for c in row)} |" for row in rows), ""]
-
-
-def _fault_table(entries: Sequence[Entry], conclusion: Conclusion) -> list[str]:
-    """Return the table of systems by faults, if there is one. Its links are relative to the campaign's directory."""
-    table = fault_table(entries, conclusion)
-    if table is None:
-        return []
-
-    def linked(cell: Cell | None) -> str:
-        if cell is None:
-            return "not run"
-        result = f"[{cell.result}]({quote(cell.report)})" if cell.report else cell.result
-        return "<br>".join([result, *map(escaped, cell.details), cell.basis])
-
-    head = ["<br>".join(map(escaped, (column.system, *column.details))) for column in table.columns]
-    rows = [[escaped(label), *map(linked, cells)] for label, cells in table.rows.items()]
-    return [f"| {' | '.join(row)} |" for row in (["Fault", *head], ["---"] * (len(head) + 1), *rows)] + [""]
-
-
-def relocated(text: str, directory: Path, copy: Path) -> str:
-    """Return the summary of the campaign in ``directory``, with links that work from the file ``copy``."""
-    try:
-        prefix = quote(
-            os.fsencode(Path(os.path.relpath(directory.resolve(), copy.resolve().parent)).as_posix())
-        )
-    except ValueError:  # Windows has no relative path to another drive
-        prefix = directory.resolve().as_uri()
-    return _LINK_START.sub(f"]({prefix}/", text)
-
-
-def effects_text(total: Figures) -> str:
-    """Format the share of faults that had an effect, per family: ``partition 96 % of 120, kill 100 % of 40``."""
-    parts = []
-    for family, counts in total.bite.items():
-        rate = total.bite_rate(family)
-        applied = counts.effective + counts.ineffective
-        parts.append(
-            f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none injected"
-        )
-        if counts.unobservable:
-            parts[-1] += " (assumed: not observable)"
-    return ", ".join(parts)
-
-
-def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
-    """Return table rows of run totals, grouped by system, workload, faults and environment."""
-    kinds: dict[tuple[str, ...], list[Entry]] = {}
-    for entry in entries:
-        kinds.setdefault(entry.kind, []).append(entry)
-    rows = []
-    for kind, members in kinds.items():
-        part = figures(members)
-        rows.append([*kind, str(part.runs), part.counts.brief, f"{part.ok_fraction:.3f}", effects_text(part)])
-    return rows
-
-
-def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
-    """Return table rows for the fault-free baseline runs."""
-    return [
-        [e.system, e.workload, e.env, e.verdict, f"{e.operations:,}", f"{e.ok / max(1, e.operations):.3f}"]
-        for e in baseline
-    ]
-
-
-def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
-    """Return a table row for each recent execution of a campaign, oldest first. ``TREND`` has the headings."""
-    return [
-        [
-            t.started,
-            str(t.runs),
-            t.counts.brief,
-            f"{t.operations:,}",
-            f"{t.ok_fraction:.3f}",
-            "" if t.max_recovery_s is None else f"{t.max_recovery_s:.3f}",
-            "" if t.max_convergence_s is None else f"{t.max_convergence_s:.3f}",
-            effects_text(t),
-        ]
-        for t in trend[-TREND_MAX:]
-    ]
-
-
-def _item(line: str) -> str:
-    """Format a line of the console's summary as an item of a list. An indented line is nested."""
-    return f"{'  ' if line.startswith(' ') else ''}- {escaped(line)}"
-
-
-def _scope(entries: Sequence[Entry], judgement: Judgement) -> list[str]:
-    """Return list items for what the runs checked, and for what they lack."""
-    lacking = (one.line for one in judgement.limitations)
-    return list(map(_item, (*workload_lines(by_workload(entries)), *lacking)))
+_MARKUP = re.compile(
+    r"""
+      [\\`*\[\]<|~$&]              # a character that can begin markup anywhere
+    | (?<![^\W_])_ | _(?![^\W_])   # an underscore, unless it is between two letters or digits
+    | :(?=//) | (?<=www)\.         # the character by which GitHub recognizes a URL
+    | ^[#>+=-]                     # the first character of a heading, a quotation or a list
+    """,
+    re.IGNORECASE | re.VERBOSE,
+)
+"""This matches the characters with which Markdown or GitHub begin markup or a link."""
+_AFTER_MENTION_MARK = re.compile(r"(?<=[@#])(?=\w)")
+"""This matches the position after the ``@`` or ``#`` of a mention, a mail address or an issue number."""
+_WORD_JOINER = "&#8288;"
+"""This invisible character keeps GitHub from turning a mention into a link."""
+_LINK_TARGET_START = re.compile(r"(?<!\\)\]\(")
+"""This matches the ``](`` of our own links only, because ``escaped`` puts a backslash before any other ``]``."""
 
 
 def summary(
@@ -152,62 +63,197 @@ def summary(
     known: Sequence[Recurrence] = (),
     overview: Sequence[str] = (),
 ) -> str:
-    """Return the Markdown summary of a campaign. A hunt's ``overview`` also counts the runs that have no entry."""
-    total = figures(entries)
+    """Return the Markdown summary of a campaign.
+
+    A hunt passes an ``overview``, whose lines replace the totals because they also count runs that have no entry.
+    """
+    lines = _title(name, judgement)
+    lines += _fault_table(entries, judgement.conclusion)
+    lines += _totals(figures(entries), overview)
+    criteria = [f"- {escaped(line)}" for line in judgement.lines]
+    if overview:
+        lines += _section("Pass criteria", [*criteria, ""])
+    else:
+        lines += [*criteria, *_scope(entries, judgement), ""]
+    if known:
+        failures = [f"- {escaped(failure.line)}" for failure in known]
+        lines += _section("Failures", [*failures, ""])
+    if overview:
+        note = "The tables below cover all long runs and the first few short runs that failed."
+        lines += _section("Long runs", [note, ""])
+    lines += markdown_table(KIND_HEADINGS, kind_rows(entries))
+    unexpected = [entry for entry in entries if _needs_investigation(entry)]
+    if unexpected:
+        table = markdown_table(FAILURE_HEADINGS, _failure_rows(unexpected))
+        lines += _section(f"Runs to investigate ({len(unexpected)})", table)
+    if baseline:
+        lines += _section("Without faults", markdown_table(BASELINE_HEADINGS, baseline_rows(baseline)))
+    if trend:
+        lines += _section("Trend", markdown_table(TREND_HEADINGS, trend_rows(trend)))
+    return "\n".join(lines)
+
+
+def _section(heading: str, body: Sequence[str]) -> list[str]:
+    return [f"## {heading}", "", *body]
+
+
+def _title(name: str, judgement: Judgement) -> list[str]:
     conclusion = judgement.conclusion
-    lines = [f"# {escaped(name)}: {conclusion.word}{WEAKLY if judgement.is_weak else ''}", ""]
+    qualifier = WEAKLY if judgement.is_weak else ""
+    lines = [f"# {escaped(name)}: {conclusion.word}{qualifier}", ""]
     if not judgement.passed:
         lines += [f"Not met: {escaped(conclusion.reason)}", ""]
-    totals = [
-        f"{total.verdicts}; {total.operations:,} operations, of which {100 * total.ok_fraction:.1f} % succeeded.",
-    ]
+    return lines
+
+
+def _fault_table(entries: Sequence[Entry], conclusion: Conclusion) -> list[str]:
+    """Return the table of systems by faults, if there is one. Its links are relative to the campaign's directory."""
+    table = fault_table(entries, conclusion)
+    if table is None:
+        return []
+    headings = ["Fault"]
+    for column in table.columns:
+        heading_lines = [column.system, *column.details]
+        headings.append("<br>".join(map(escaped, heading_lines)))
+    lines = [_table_line(headings), _table_line(["---"] * len(headings))]
+    for label, cells in table.rows.items():
+        lines.append(_table_line([escaped(label), *map(_fault_cell, cells)]))
+    return [*lines, ""]
+
+
+def _fault_cell(cell: Cell | None) -> str:
+    if cell is None:
+        return "not run"
+    result = f"[{cell.result}]({quote(cell.report)})" if cell.report else cell.result
+    return "<br>".join([result, *map(escaped, cell.details), cell.basis])
+
+
+def _totals(total: Figures, overview: Sequence[str]) -> list[str]:
     if overview:
-        totals = list(map(_item, overview))
-    lines += [
-        *_fault_table(entries, conclusion),
-        *totals,
-        *(
-            [
-                *([""] if overview else []),
-                f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s.",
-            ]
-            if total.max_convergence_s is not None
-            else []
-        ),
-        "",
-        *(["## Pass criteria", ""] if overview else []),
-        *(f"- {escaped(line)}" for line in judgement.lines),
-        *([] if overview else _scope(entries, judgement)),
-        "",
+        lines = [_list_item(line) for line in overview]
+    else:
+        ok_percent = 100 * total.ok_fraction
+        lines = [f"{total.verdicts}; {total.operations:,} operations, of which {ok_percent:.1f} % succeeded."]
+    if total.max_convergence_s is not None:
+        if overview:
+            lines.append("")  # An empty line ends the list.
+        lines.append(f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s.")
+    return [*lines, ""]
+
+
+def _scope(entries: Sequence[Entry], judgement: Judgement) -> list[str]:
+    """Return list items for what the runs checked, and for what they did not."""
+    checked = workload_lines(by_workload(entries))
+    limitations = [limitation.line for limitation in judgement.limitations]
+    return [_list_item(line) for line in (*checked, *limitations)]
+
+
+def _list_item(line: str) -> str:
+    """Format a line of the console's summary as an item of a list. An indented line is nested."""
+    indent = "  " if line.startswith(" ") else ""
+    return f"{indent}- {escaped(line)}"
+
+
+def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
+    """Return table rows of run totals, grouped by system, workload, faults and environment."""
+    runs_by_kind: dict[tuple[str, ...], list[Entry]] = {}
+    for entry in entries:
+        runs_by_kind.setdefault(entry.kind, []).append(entry)
+    rows = []
+    for kind, runs in runs_by_kind.items():
+        total = figures(runs)
+        rows.append(
+            [*kind, str(total.runs), total.counts.brief, f"{total.ok_fraction:.3f}", effects_text(total)]
+        )
+    return rows
+
+
+def _needs_investigation(entry: Entry) -> bool:
+    is_unexpected = entry.expect == "valid" and entry.verdict != "valid"
+    return is_unexpected or entry.failed
+
+
+def _failure_rows(entries: Sequence[Entry]) -> list[list[str]]:
+    rows = []
+    for entry in entries[:FAILURES_MAX]:
+        why = "; ".join(text for text in (entry.why, entry.also) if text)
+        rows.append(
+            [entry.verdict, entry.group, entry.system, entry.task, str(entry.seed), why, entry.replay]
+        )
+    return rows
+
+
+def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
+    """Return table rows for the fault-free baseline runs."""
+    rows = []
+    for run in baseline:
+        ok_fraction = run.ok / max(1, run.operations)
+        rows.append(
+            [run.system, run.workload, run.env, run.verdict, f"{run.operations:,}", f"{ok_fraction:.3f}"]
+        )
+    return rows
+
+
+def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
+    """Return a table row for each recent execution of a campaign, oldest first."""
+    return [
+        [
+            execution.started,
+            str(execution.runs),
+            execution.counts.brief,
+            f"{execution.operations:,}",
+            f"{execution.ok_fraction:.3f}",
+            _format_seconds(execution.max_recovery_s),
+            _format_seconds(execution.max_convergence_s),
+            effects_text(execution),
+        ]
+        for execution in trend[-TREND_MAX:]
     ]
-    if known:
-        lines += ["## Failures", "", *(f"- {escaped(one.line)}" for one in known), ""]
-    if overview:
-        lines += [
-            "## Long runs",
-            "",
-            "The tables below cover all long runs and the first few short runs that failed.",
-            "",
-        ]
-    lines += markdown_table(KINDS, kind_rows(entries))
-    bad = [e for e in entries if e.failed or (e.expect == "valid" and e.verdict != "valid")]
-    if bad:
-        lines += [f"## Runs to investigate ({len(bad)})", ""]
-        shown = [
-            [
-                e.verdict,
-                e.group,
-                e.system,
-                e.task,
-                str(e.seed),
-                "; ".join(filter(None, (e.why, e.also))),
-                e.replay,
-            ]
-            for e in bad[:FAILURES_MAX]
-        ]
-        lines += markdown_table(FAILURES, shown)
-    if baseline:
-        lines += ["## Without faults", "", *markdown_table(BASELINE, baseline_rows(baseline))]
-    if trend:
-        lines += ["## Trend", "", *markdown_table(TREND, trend_rows(trend))]
-    return "\n".join(lines)
+
+
+def _format_seconds(seconds: float | None) -> str:
+    return "" if seconds is None else f"{seconds:.3f}"
+
+
+def effects_text(total: Figures) -> str:
+    """Format the share of each type's faults that had an effect: ``partition 96 % of 120, kill 100 % of 40``."""
+    parts = []
+    for fault_type, effects in total.bite.items():
+        fraction = total.effective_fraction(fault_type)
+        if fraction is None:
+            part = f"{fault_type}: none injected"
+        else:
+            part = f"{fault_type} {100 * fraction:.0f} % of {effects.injected}"
+        if effects.unobservable:
+            part += " (assumed: not observable)"
+        parts.append(part)
+    return ", ".join(parts)
+
+
+def markdown_table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return the lines of a table whose cells are plain text, followed by an empty line."""
+    rule = "|" + "---|" * len(headings)
+    body = [_table_line([escaped(cell) for cell in row]) for row in rows]
+    return [_table_line(headings), rule, *body, ""]
+
+
+def _table_line(cells: Sequence[str]) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+def escaped(text: str) -> str:
+    """Return ``text`` as one line of Markdown in which GitHub finds neither markup nor links."""
+    line = printable(" ".join(text.split()))
+    line = _MARKUP.sub(lambda markup: "\\" + markup.group(), line)
+    line = line.replace("\\<", "&lt;")
+    return _AFTER_MENTION_MARK.sub(_WORD_JOINER, line)
+
+
+def relocated(text: str, directory: Path, copy: Path) -> str:
+    """Return the summary of the campaign in ``directory``, with links that work from the file ``copy``."""
+    try:
+        relative = Path(os.path.relpath(directory.resolve(), copy.resolve().parent))
+        prefix = quote(os.fsencode(relative.as_posix()))
+    except ValueError:  # Windows has no relative path to another drive.
+        prefix = directory.resolve().as_uri()
+    return _LINK_TARGET_START.sub(f"]({prefix}/", text)
