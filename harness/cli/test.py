@@ -151,7 +151,8 @@ def _remarks(summary: Mapping[str, Any]) -> Iterator[str]:
     if late_s := summary.get("late_s"):
         yield f"faults were injected up to {late_s:.0f} s late because nodes or hosts were slow to respond"
     if finished_services := summary["world"].get("one_shot"):
-        yield f"{', '.join(finished_services)} finished with status 0; to plan no faults there, use {jobs.option(finished_services)}"
+        names = ", ".join(finished_services)
+        yield f"{names} finished with status 0; to plan no faults there, use {jobs.option(finished_services)}"
 
 
 def _details(summary: Mapping[str, Any]) -> Iterator[str]:

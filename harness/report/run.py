@@ -243,7 +243,7 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
 
 
 def _link_faults(means: Mapping[str, str]) -> str:
-    """Describe what each type of network fault did to the links. ``means`` names the mechanism that each type used."""
+    """Describe what each type of network fault did to the links. ``means`` names the mechanism of each type."""
     descriptions = []
     for family in sorted(means):
         effect = family_words(family).links

@@ -31,7 +31,8 @@ from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
-from harness.running.run import Recording, effect_counts
+from harness.running.recording.fault_statistics import effect_counts
+from harness.running.run import Recording
 from harness.sim.environment import seldom_collecting
 from harness.sim.step_faults import tag_of
 from nemeses.types import request, step

@@ -355,7 +355,7 @@ class NemesisDriver:
         def inject(crash: Fault, applied: Applied, since: int) -> Coroutine[Any, Any, None]:
             nonlocal has_injected
             faults = list(self.schedule.faults)
-            # The first crash takes the place of the planned fault. Later ones are appended, so that no number changes.
+            # The first crash takes the place of the planned fault. Later ones are appended, to keep the numbers.
             if has_injected:
                 crash_number = len(faults)
                 faults.append(crash)
