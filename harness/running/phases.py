@@ -60,8 +60,10 @@ async def run_phases(
     start: bool = True,
     needs: RequestNeeds | None = None,
 ) -> None:
-    """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
-    a harness self-check fails, and UsageError if the setup fails, unless the cluster has seen a defect.
+    """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads.
+
+    Raises HarnessError if a self-check fails, and UsageError if the setup fails. If a defect of the system made the
+    setup fail, the run ends without an error, and the checkers report that defect.
     """
     run = _Run(planned, ledger, online_checks, triggers, cluster, needs)
     is_set_up = await run.start(start_nodes=start)
@@ -70,7 +72,7 @@ async def run_phases(
     if is_set_up:
         is_set_up = await run.set_up_user_functions()
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
-    if not is_set_up:  # operations need the setup; the checkers report why it failed
+    if not is_set_up:
         return
     unsent = await run.main_phase()
     gone = await run.recover(unsent)
@@ -100,22 +102,22 @@ class _Run:
         """If the system does not state how long its nodes take to agree, they are polled until they do."""
         self._is_over = False
         self._attempts = Attempts(cluster)
-        caller = partial(caller_of(planned, cluster), self._attempts)
+        new_caller = caller_of(planned, cluster)
         self._routing = routing_of(planned, cluster)
         self._functions = Functions(planned, cluster, ledger)
         self._workload, served = self._functions.clients(planned)
         reads = self._workload.reads
         self._interpreter = Interpreter(
-            self._workload,
-            cluster,
-            Outcomes(ledger, self._attempts, reads),
-            served,
-            spec.clients(),
-            lambda process: caller(process=process),
-            planned.streams.stream("generator"),
-            _pause_ns(planned, usual_ns=POLL_NS),
-            self._routing,
-            needs,
+            workload=self._workload,
+            runtime=cluster,
+            recorder=Outcomes(ledger, self._attempts, reads),
+            nodes=served,
+            threads=spec.clients(),
+            caller=lambda process: new_caller(self._attempts, process=process),
+            stream=planned.streams.stream("generator"),
+            poll_ns=_pause_ns(planned, usual_ns=POLL_NS),
+            routing=self._routing,
+            needs=needs,
         )
         cluster.on_prompt(self._interpreter.prompt)
         self._interpreter.on_write = cluster.wrote
@@ -144,7 +146,7 @@ class _Run:
 
     @property
     def _has_failed(self) -> bool:
-        """Whether the run has failed already, so that it need not wait in real time to prove an outage."""
+        """Whether a real-time run has a violation already, so that waiting to prove an outage would waste time."""
         return self._online_checks.over() and not self._planned.spec.simulated
 
     async def start(self, *, start_nodes: bool) -> bool:
@@ -161,9 +163,9 @@ class _Run:
                 self._workload,
                 cluster,
                 call,
-                set_up_s(planned),
-                planned.spec.nodes,
-                unserved,
+                patience_s=set_up_s(planned),
+                size=planned.spec.nodes,
+                absent=unserved,
                 follows_leader=planned.sut.is_probed,
             )
         except UsageError:
@@ -176,14 +178,14 @@ class _Run:
         return True
 
     async def set_up_user_functions(self) -> bool:
-        """Run the user's setup, and show that the drivers work. Return False if one fails an assertion."""
+        """Run the user's setup, and try the drivers before any fault. Return False if one fails an assertion."""
         await self._functions.set_up()
         if self._driver_calls is None:
             return True
         return await self._driver_calls.first()
 
     async def main_phase(self) -> Gen:
-        """Run the clients under faults until the last one has healed. Return the operations that were not sent."""
+        """Run the clients and the faults until both have ended. Return the generator of the unsent operations."""
         cluster = self._cluster
         healed = cluster.mailbox()
 
@@ -197,7 +199,8 @@ class _Run:
         if self._driver_calls is not None:
             main = self._driver_calls.continued(main)
         main = self._ending.limited(main)
-        rest = cast("Until", await self._interpreter.run(Until(self._online_checks.over, main)))
+        until_violation = Until(self._online_checks.over, main)
+        rest = cast("Until", await self._interpreter.run(until_violation))
         # From now on, a fault comes too late for any client to notice it. That is no mistake if the run lists its
         # operations with their times, or if it has no clients at all.
         if not self._planned.spec.operations and self._ledger.requests:
@@ -206,15 +209,17 @@ class _Run:
         return rest.gen
 
     async def _inject_faults(self) -> None:
+        """Run the fault schedule, and then wait until the main phase may end."""
         began_ns = self._cluster.now()
         try:
             await self._nemesis.run(began_ns)
         finally:
-            self._planned.schedule = self._nemesis.schedule
+            self._planned.schedule = self._nemesis.schedule  # It now holds what the faults have chosen.
         limit_ns = began_ns + int(self._planned.spec.time_limit * SECOND)
         await self._ending.after_faults(self._interpreter, limit_ns)
 
     async def report_progress(self, on_progress: OnProgress) -> None:
+        """Call ``on_progress`` at intervals until the run is over."""
         while not self._is_over:
             awaited = self._functions.awaited
             if self._driver_calls is not None and self._driver_calls.awaited:
@@ -230,14 +235,15 @@ class _Run:
         gone = self._ending.gone()
         if self._routing is not None:
             self._routing.end(gone)
-        await cluster.tend()
+        await cluster.tend()  # This makes the repairs that the system expects from its operator.
         is_generated = not (spec.operations or spec.drivers)
-        # Both of these generators only end the main phase, so the workload's generator inside them can go on.
+        # These two wrappers have only cut the main phase off, so the workload's generator inside has more to send.
         if isinstance(unsent, TimeLimit | Until) and is_generated and not gone:
             writes = Until(self._online_checks.over, unsent.gen)
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()
-        await _await_detection(planned, cluster, away(recorded_faults(self._ledger.faults)))
+        permanently_away = away(recorded_faults(self._ledger.faults))
+        await _await_detection(planned, cluster, permanently_away)
         # A run with drivers need not wait here, because it repeats their final calls until the allowance is over.
         if self._driver_calls is None and not self._has_failed:
             await self._ending.await_recovery(gone)
@@ -262,10 +268,12 @@ class _Run:
             await repeat_lagging_reads(
                 planned, cluster, self._ledger, self._interpreter, gone, quiet_until_ns
             )
-        await self._functions.finish(None if self._driver_calls is None else self._driver_calls.final)
+        final_calls = None if self._driver_calls is None else self._driver_calls.final
+        await self._functions.finish(final_calls)
         self._is_over = True
         await cluster.refresh()
-        raise_on(unhealed(self._ledger.faults, await cluster.observe(), links_before, cluster.links()))
+        states = await cluster.observe()
+        raise_on(unhealed(self._ledger.faults, states, links_before, cluster.links()))
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:
@@ -279,7 +287,8 @@ async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]
         return
     limit_s = len(crashed) * system.detection_s(len(cluster.nodes), planned.config)
     deadline_ns = cluster.now() + int(limit_s * SECOND)
-    pause_ns = int(settle_s(planned) * SECOND) or PAUSE_NS
+    settle_ns = int(settle_s(planned) * SECOND)
+    pause_ns = settle_ns if settle_ns > 0 else PAUSE_NS
     while cluster.now() < deadline_ns:
         rosters = await cluster.roster()
         if all(crashed.isdisjoint(members) for members in rosters.values()):
@@ -295,7 +304,8 @@ def _pause_ns(planned: Plan, usual_ns: int) -> int:
 
 def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
     """Return a ``Caller`` factory configured for the system: timeout, retries, signing and reply quorum."""
-    system, config = planned.sut, planned.config
+    system = planned.sut
+    config = planned.config
     bug = system.bugs.get(planned.spec.bug or "")
     replies_needed = system.answers(len(cluster.nodes))
     if bug is not None and bug.answers:  # The planted bug is that clients accept another number of replies.

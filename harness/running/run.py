@@ -64,10 +64,10 @@ class Outcome(msgspec.Struct):
 
     - ``operations``, ``ok``, ``ops``: client operations, successful ones, and lines of the history.
     - ``anomalies``: the anomaly types, sorted.
-    - ``bite``, ``shapes``: for each fault type and each ``type:variant``, the number of faults that ``bit``,
-      ``did_not_bite``, or were ``hidden``, ``unfired`` or ``unhealed``.
+    - ``bite``, ``shapes``: for each fault type and each ``type:variant``, how many faults took effect (``bit``),
+      took none (``did_not_bite``), or were ``hidden``, ``unfired`` or ``unhealed``.
     - ``late_s``: the longest delay of a fault behind its schedule, if it exceeds ``LATE_S``.
-    - ``starved``: if the run lacked CPU for long, in how many ``seconds``, and ``of`` how many.
+    - ``starved``: if the run lacked CPU time for long, for how many ``seconds``, and the run's length (``of``).
     - ``leaders``, ``leader_changes``: elections won, and those after the first. ``deposed_by`` counts, for each
       fault type, the changes during such a fault or within a second after it.
     - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
@@ -114,7 +114,7 @@ def execute(
     else:
         outcome = planned.environment.execute_elsewhere(planned, folder)
     if report:
-        from harness.report import run_report  # noqa: PLC0415  campaigns of many runs do not need it
+        from harness.report import run_report  # noqa: PLC0415 (runs without a report need not load it)
 
         run_report(folder)
     return outcome
@@ -172,6 +172,7 @@ class Recording:
         self._planned = planned
         self._directory = folder
         self._trace = TraceFile(b"" if folder is None else folder / "trace.jsonl")
+        """Without a directory, the trace is kept in memory, and is empty until the run has ended."""
         self._options = options_of(planned)
         history_path = None if folder is None else folder / "history.jsonl"
         self._recorder = Recorder(history_path, unbuffered=not spec.simulated)
@@ -185,9 +186,10 @@ class Recording:
         self._event_counter = EventCounter()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
+        """The environment returns these counters, such as that of delivered messages, when the run ends."""
         self._meter: ResourceMeter | None = None
         if folder is not None and spec.traits.can_starve:
-            # The hosts of a hosts file may be containers on this machine.
+            # Hosts that are reached by SSH may really be containers on this machine.
             has_containers = spec.traits.has_containers or spec.traits.has_remote_hosts
             self._meter = ResourceMeter(mark_of(folder), has_containers=has_containers)
         self._why_cut_short = ""
@@ -202,10 +204,10 @@ class Recording:
         planned = self._planned
         ledger = Ledger(self._online_checks)
         triggers = Triggers(planned.roles)
+        # A system with groups of nodes may declare which groups each request needs in order to be served.
         needs = RequestNeeds(planned.needs) if planned.sut.needs is not None else None
-        if (
-            planned.spec.simulated
-        ):  # A task that reports progress would change the order of the simulated events.
+        if planned.spec.simulated:
+            # A task that reports progress would change the order of the simulated events.
             on_progress = None
         main = partial(
             phases.run_phases, planned, ledger, self._online_checks, triggers, on_progress, needs=needs
@@ -216,7 +218,8 @@ class Recording:
         self._read_trace(others)
         ops = self._recorder.ops
         raise_on(ledger.discrepancy(ops, self._recorder.path))
-        well_formed = WellFormed().check(Record(ops, options={"whole": not self._why_cut_short}))
+        is_complete = not self._why_cut_short
+        well_formed = WellFormed().check(Record(ops, options={"whole": is_complete}))
         raise_on(well_formed.why)
 
     def _drive(
@@ -297,6 +300,7 @@ class Recording:
             results = leader_changes.annotate(results, self._recorder.ops, self._trace)
         raise_on(unseen(self._event_counter, self._trace, results, self._monitors.counted()))
         raise_on(uncovered(results, run.record.history))
+        # Their results go in front, so going backwards leaves them in the workload's order.
         for name in reversed(part_checkers):
             part = run.input_of(name)
             part_results = run_checkers([name], part)
@@ -380,7 +384,10 @@ async def _metered(
 
 
 def _simulator_checkers(planned: Plan) -> list[str]:
-    """Return the checkers that report what the simulator finds. With two versions it checks no step invariants."""
+    """Return the checkers that report the violations which the simulator itself detects.
+
+    The simulator checks step invariants only if all nodes run the same version.
+    """
     if not planned.spec.simulated:
         return []
     sut = planned.sut

@@ -205,47 +205,47 @@ class Caller:
         attempt_ns = self._timeout_ns // ATTEMPTS_PER_TIMEOUT if may_retry else self._timeout_ns
         deadline_ns = runtime.now() + self._timeout_ns
         node_index = self._nodes.index(node)
+        asks_all_nodes = self._replies_needed > 1
         may_have_effect = False
         may_reply_late = False
         """Once an attempt has timed out, its reply may still arrive."""
         first_rejection = ""
-        """The history files a failure under ``node``, so a final timeout quotes that node's own rejection."""
-        is_node_silent = may_retry and self._replies_needed == 1
+        """The history blames a failure on ``node``, so the text of a final timeout quotes that node's rejection."""
+        is_node_silent = may_retry and not asks_all_nodes
         """While ``node`` has not responded, the rejection of another node says nothing about it."""
         pause_ns = self._pause_ns
         while True:
             refusal: CallError | None = None
             wait_ns = min(attempt_ns, deadline_ns - runtime.now())
+            recipients = self._nodes if asks_all_nodes else (self._nodes[node_index],)
             try:
-                recipients = (
-                    self._nodes if self._replies_needed > 1 else self._nodes[node_index : node_index + 1]
-                )
                 reply = await runtime.ask_all(self._client, recipients, request, msg_id, wait_ns, believe)
             except CallTimeoutError:
                 may_have_effect = True
-                may_reply_late = self._replies_needed == 1
+                may_reply_late = not asks_all_nodes
             else:
                 if reply.get("type") != "error":
                     return reply
                 code, text = _code_and_text(reply)
-                may_have_effect = may_have_effect or code not in DEFINITE
+                if code not in DEFINITE:
+                    may_have_effect = True
                 refusal = CallError(
                     code, text, definite=not may_have_effect, statements=reply.get("statements")
                 )
-                is_node_silent = is_node_silent and self.answered_by != node
-                if code == UNAVAILABLE and self.answered_by == node:
-                    first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+                if self.answered_by == node:
+                    is_node_silent = False
+                    if code == UNAVAILABLE:
+                        first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
             # or whose code is not in ``RETRIED``.
-            is_final_refusal = refusal is not None and (
-                self._replies_needed > 1 or refusal.code not in RETRIED
-            )
+            is_final_refusal = refusal is not None and (asks_all_nodes or refusal.code not in RETRIED)
             if not may_retry or is_final_refusal or runtime.now() + pause_ns >= deadline_ns:
                 if refusal is None:
                     raise CallTimeoutError(f"{first_rejection}no response in time")
                 if is_node_silent and may_have_effect and refusal.code == UNAVAILABLE:
                     raise CallTimeoutError(f"{REJECTED_LAST} by {self.answered_by} ({refusal})")
                 raise refusal
+            # Pause before the next attempt, and meanwhile listen for the reply to an earlier one.
             resume_ns = runtime.now() + pause_ns
             late_reply = await self._late_reply(request, msg_id, pause_ns) if may_reply_late else None
             if late_reply is not None:
@@ -254,9 +254,10 @@ class Caller:
                 code, text = _code_and_text(late_reply)
                 if code not in RETRIED:
                     raise CallError(code, text, definite=False)
-                is_node_silent = is_node_silent and self.answered_by != node
-                if code == UNAVAILABLE and self.answered_by == node:
-                    first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+                if self.answered_by == node:
+                    is_node_silent = False
+                    if code == UNAVAILABLE:
+                        first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             if runtime.now() < resume_ns:
                 await runtime.sleep_until(resume_ns)
             pause_ns = min(2 * pause_ns, PAUSE_GROWTH_MAX * self._pause_ns)

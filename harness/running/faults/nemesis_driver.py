@@ -173,7 +173,9 @@ class NemesisDriver:
         """This many faults, from the start of the schedule, no longer wait for the system to serve."""
         self._awaits_nodes = True
         """This becomes false once a fault has waited in vain for nodes to start."""
-        self._awaited = None if any(fault.permanent for fault in schedule.faults) else awaited
+        has_permanent_fault = any(fault.permanent for fault in schedule.faults)
+        self._awaited = None if has_permanent_fault else awaited
+        """Faults that wait for service wait for this. They do not if a permanent fault may keep it from coming."""
         self._why_stuck = ""
         """Once a fault has waited in vain for the system to serve, this says for what it waited, and how long."""
 
@@ -189,8 +191,8 @@ class NemesisDriver:
         """Execute the fault schedule, with times relative to ``origin_ns``, and return once all faults are healed
         or, if they are permanent, verified.
 
-        If an online checker finds a violation, active faults are healed immediately and the rest are skipped. They
-        are also skipped once the system stays out of service, because they could restart what is stuck.
+        If an online checker finds a violation, active faults are healed immediately and the rest are skipped. The
+        rest are also skipped once the system is stuck, because a fault that restarts nodes would hide that.
         """
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
@@ -210,7 +212,7 @@ class NemesisDriver:
             healed = self._runtime.mailbox()
             if self._families[fault.family].in_turn:
                 last_healed_of_type[fault.family] = healed
-            self._runtime.spawn(self._play(number, fault, previous_healed, healed, done))
+            self._runtime.spawn(self._run_fault(number, fault, previous_healed, healed, done))
         for _ in planned:
             await self._runtime.receive(done, None)
         if isinstance(self._awaited, AwaitedWrite) and not self._why_stuck:
@@ -218,11 +220,15 @@ class NemesisDriver:
             await self._await_service(self._runtime.now())
 
     async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
-        """Wait for the faults that end before this one, and for the nodes. Delay the schedule to fit."""
+        """Hold back a ``when_ready`` fault until earlier faults have healed, and the nodes run and serve.
+
+        The rest of the schedule is delayed by as much.
+        """
         fault = planned[number]
         runtime = self._runtime
         earlier = _ending_before(planned, number)
-        if number == 0 and isinstance(self._awaited, AwaitedWrite):  # a new cluster may have no leader yet
+        if number == 0 and isinstance(self._awaited, AwaitedWrite):
+            # A new cluster may have no leader yet, so the first fault waits for a write too.
             await self._online_checks.sleep_until(runtime, self._origin_ns + fault.start_ms * MS)
             await self._await_service(runtime.now())
             self._origin_ns = runtime.now() - fault.start_ms * MS
@@ -234,13 +240,17 @@ class NemesisDriver:
         planned_gap_ns = (fault.start_ms - max(earlier.values())) * MS
         calm_ns = min(CALM_NS_MAX, planned_gap_ns // 2)
         due_ns = runtime.now() + calm_ns
-        if len(earlier) == number:  # no fault is active
+        all_earlier_have_ended = len(earlier) == number
+        if all_earlier_have_ended:
             await self._await_service(healed_ns)
         start_ns = max(due_ns, runtime.now())
         self._origin_ns = max(self._origin_ns, start_ns - fault.start_ms * MS)
 
     async def _await_write(self, planned: Sequence[Fault], number: int) -> None:
-        """Wait for a fault's time, and for a write under the faults that are active then. Delay the schedule."""
+        """Hold back an ``after_write`` fault until its time has come and a write succeeds despite the active faults.
+
+        The rest of the schedule is delayed by as much.
+        """
         awaited = self._awaited
         if awaited is None:
             return
@@ -249,7 +259,9 @@ class NemesisDriver:
         await self._online_checks.sleep_until(runtime, self._origin_ns + start_ns)
         await self._await_heals(_ending_before(planned, number))
         # A node that is cut off may be unable to complete its start, but the others can serve without it.
-        await self._await_starts(lambda: self._online_checks.over() or not awaited.missing(self._ledger))
+        await self._await_starts(
+            is_needless=lambda: self._online_checks.over() or not awaited.missing(self._ledger)
+        )
         await self._await_service(runtime.now(), WRITE_POLL_NS, serving_ns=0)
         self._origin_ns = runtime.now() - start_ns
 
@@ -292,7 +304,10 @@ class NemesisDriver:
     async def _await_service(
         self, healed_ns: int, poll_ns: int = POLL_NS, serving_ns: int = SERVING_NS
     ) -> None:
-        """Wait until the system has served since the last fault, or note that it is stuck."""
+        """Wait until the system has served since the last fault, and then let it serve for ``serving_ns``.
+
+        If it does not serve within its limit after ``healed_ns``, note that it is stuck.
+        """
         awaited = self._awaited
         if awaited is None:
             return
@@ -310,7 +325,7 @@ class NemesisDriver:
         states = await self._cluster.observe()
         return any(state.starting for state in states.values())
 
-    async def _play(
+    async def _run_fault(
         self, number: int, fault: Fault, previous_healed: Mailbox | None, healed: Mailbox, done: Mailbox
     ) -> None:
         """Apply and heal one fault.
@@ -339,6 +354,7 @@ class NemesisDriver:
                 await self._at_points(number, fault, stream)
                 return
             applied = self._families[fault.family].applied
+            # A node that never starts has been down since the beginning of the run.
             since = 0 if _never_starts(fault) else self._runtime.now()
             await self._inject(
                 number, fault, lambda port: applied(fault, port, stream), since, partial(self._stop_ns, fault)
@@ -386,10 +402,11 @@ class NemesisDriver:
     ) -> None:
         """Apply a fault, heal it, and record both.
 
-        ``since`` is when its injection began.
-        ``stop_ns`` maps the time at which it took hold to that of its heal.
+        ``applied`` makes a context manager that applies the fault on entry and heals it on exit. ``since`` is when
+        the injection began. ``stop_ns`` maps the time at which the fault took hold to the time of its heal.
         """
         family = self._families[fault.family]
+        # A fault takes abilities from its targets, such as running at all (``LIFE``). A variant may state its own.
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
         view = FaultView(self._cluster, self._claims)
         requests_before = self._ledger.requests
@@ -435,11 +452,13 @@ class NemesisDriver:
         self, evidence: dict[str, Any], family: Family, start: Op, healing_ns: int, requests_before: int
     ) -> dict[str, Any]:
         """Correct a fault's evidence of its own effect with what the history shows about clients and other faults."""
-        if family.needs == REACHABLE and family.name != "disk":  # a disk fault does not hold its nodes
+        # A node with a disk fault keeps running, so failed requests are no evidence of such a fault.
+        if family.needs == REACHABLE and family.name != "disk":
             evidence = self._with_failures(evidence, start)
         if was_out_of_reach(self._ledger.faults, start, healing_ns):
             evidence = {**evidence, "bit": False}  # The stored key "bit" says whether the fault took effect.
-        if not self.has_clients and self._ledger.requests == requests_before:
+        met_no_request = self._ledger.requests == requests_before
+        if met_no_request and not self.has_clients:
             return not_felt(evidence, TOO_LATE)
         if not family.evidence or shares_counters(self._ledger.faults, start, healing_ns):
             return {**evidence, "observable": False}
@@ -454,7 +473,10 @@ class NemesisDriver:
         self.schedule = Schedule(faults=faults)
 
     def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
-        """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""
+        """Count a fault as effective if requests failed while it held its nodes, although it saw none arrive.
+
+        The key "idle" of the evidence says why a fault had no effect, and is then removed.
+        """
         if "idle" not in evidence or "nodes" not in evidence:
             return evidence
         failed = failed_during(self._ledger.ops, self._ledger.faults, start)
