@@ -20,7 +20,7 @@ from harness.doctor.checkup import Checkup
 from harness.doctor.rows import Row, Status, conclusion
 from harness.errors import OK, UsageError, nearest
 from harness.gating.real.versions.subject import Choices, Subject
-from harness.gating.results.minimum_work import Floor
+from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.orchestration import listed_names
 from harness.hunting.preparing.setup_mistakes import with_advice
 from harness.planning.fields import HUNT, HUNT_FIELDS, resolve
@@ -150,13 +150,14 @@ def _check(
         return [problem]
     create_root(store.root)
     directory = Store(store.root / DIRECTORY).new(spec.name, spec.seed)
-    floor = Floor(budget_s=60 * (choices.minutes or PROTOCOL_MINUTES)) if spec.simulated else subject.floor
+    protocol_minutes = choices.minutes or PROTOCOL_MINUTES
+    minimum = MinimumWork(budget_s=60 * protocol_minutes) if spec.simulated else subject.floor
     has_versions = subject.base or subject.evidence  # a stack has no base if its images are the same
     separate = partial(versions.separate, subject, directory) if has_versions else None
     built = [Row("build", Status.OK, "both versions were built")] if build else []
     has_builds = bool(build) or spec.traits.has_containers
     _show(built)
-    return [*built, *Checkup(subject, floor, directory, on_step, _show, separate, has_builds).run()]
+    return [*built, *Checkup(subject, minimum, directory, on_step, _show, separate, has_builds).run()]
 
 
 def _spec(fields: dict[str, Any]) -> RunSpec:

@@ -145,7 +145,7 @@ def gate(
     from harness.gating.recording import recorded  # noqa: PLC0415
     from harness.gating.results import diff  # noqa: PLC0415
     from harness.gating.results.decision import Decision  # noqa: PLC0415
-    from harness.gating.results.minimum_work import PROTOCOL_RUNS, Floor  # noqa: PLC0415
+    from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
     from harness.hunting.orchestration import listed_names  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
@@ -205,7 +205,7 @@ def gate(
     budget = minutes or PROTOCOL_MINUTES
     decision.minutes = max([budget, *(subject.seconds / 60 for subject in scope.subjects)])
     runs = PROTOCOL_RUNS if min_runs is None else min_runs
-    floor = Floor(
+    floor = MinimumWork(
         runs, budget_s=60 * budget, requires_runs=min_runs is not None or budget >= PROTOCOL_MINUTES
     )
     with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:

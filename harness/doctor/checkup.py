@@ -25,7 +25,7 @@ from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
 from harness.gating.real.versions.subject import Subject
-from harness.gating.results.minimum_work import Floor
+from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.preparing import setup_mistakes
 from harness.hunting.preparing.preparation import Prepared, prepare
 from harness.hunting.preparing.setup_mistakes import Examination, Mistake, Severity, examine, with_advice
@@ -72,7 +72,7 @@ class Checkup:
     """
 
     subject: Subject
-    floor: Floor
+    minimum: MinimumWork
     directory: Path
     on_step: Callable[[str], None]
     show: Callable[[Sequence[Row]], None]
@@ -286,10 +286,10 @@ class Checkup:
 
     def _advice(self, space: SearchSpace, preparation_s: float) -> Iterator[Row]:
         if space.base.simulated:
-            yield gate_time.simulated_row(self.floor)
+            yield gate_time.simulated_row(self.minimum)
         elif self._timed:
             yield gate_time.row(
-                space, self._timed, self._clusters, self.floor, preparation_s, has_builds=self.has_builds
+                space, self._timed, self._clusters, self.minimum, preparation_s, has_builds=self.has_builds
             )
         yield Row("limits", Status.NOTE, LIMITS)
 

@@ -1,4 +1,4 @@
-"""What the gate asks about one protocol, and what each of its questions returns."""
+"""What each question of the gate is given (an ``Inquiry``), and what it returns (an ``Answer``)."""
 
 from __future__ import annotations
 
@@ -22,181 +22,211 @@ from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 
 SOURCE_LINES_MAX = 20
+"""A finding quotes the first line of a source range, and at most this many further lines."""
 
 
 @dataclass(frozen=True)
 class Inquiry:
-    """One protocol in two versions, and the resources for one question about it."""
+    """The input of one question: the two versions of a protocol, and the time and workers that it may use."""
 
     spec: RunSpec
-    """names the protocol of the working tree, with the user's options; all other fields have their defaults"""
+    """This names the working tree's protocol and has the user's options. Its other fields have their defaults."""
     base: str
-    """the version before the change, as a value for ``RunSpec.version`` and ``RunSpec.upgrade_from``"""
+    """The version before the change is given as a value for ``RunSpec.version`` and ``RunSpec.upgrade_from``."""
     seed: int
     jobs: int
     directory: Path
-    """where the question keeps its runs; it may not exist yet"""
+    """The question stores its runs in this directory, which may not exist yet."""
     until: float
-    """the value of ``time.monotonic`` by which the answer is due"""
+    """The answer is due when ``time.monotonic`` reaches this value."""
     note: Callable[[str], None]
-    """shows a line of progress"""
+    """This function shows a line of progress."""
     copies: Copies | None = None
-    """the two versions on Dask workers, if the gate has any"""
+    """With ``--dask``, these are the copies of both versions on the Dask workers."""
 
     def pool(self) -> LocalPool | CopyPool:
-        """Return new workers for simulated runs."""
-        return LocalPool(self.jobs) if self.copies is None else CopyPool(self.copies, self.jobs)
+        """Return a new pool of workers for simulated runs."""
+        if self.copies is None:
+            return LocalPool(self.jobs)
+        return CopyPool(self.copies, self.jobs)
 
     @cached_property
     def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:
         """The system before and after the change. Raises UsageError if a version cannot be loaded."""
-        return under_test(msgspec.structs.replace(self.spec, version=self.base)), under_test(self.spec)
+        base_spec = msgspec.structs.replace(self.spec, version=self.base)
+        return under_test(base_spec), under_test(self.spec)
 
     def left_s(self) -> float:
+        """Return the seconds until the answer is due."""
         return self.until - time.monotonic()
 
 
 class SourceRange(msgspec.Struct, frozen=True):
-    """Lines of a file in the working tree."""
+    """Consecutive lines of a file in the working tree, from ``first`` to ``last`` inclusive."""
 
     file: str
-    """an absolute path while the gate runs; relative to the repository in its results"""
+    """The path is absolute while a question runs, and relative to the repository in the gate's results."""
     first: int
     last: int
 
 
 class Finding(msgspec.Struct, kw_only=True):
-    """Something that the author of a change must look at."""
+    """Something that the author of a change must look at. The field names are keys of ``gate.json``."""
 
     text: str
-    """one or two sentences"""
+    """One or two sentences say what was found."""
     level: Literal["failure", "warning", "note"] = "failure"
-    """A warning is something that a reviewer can act on. A note is only for the report."""
+    """A failure blocks the merge, a warning asks for a review, and a note appears only in the report."""
     symptom: str = ""
-    """for a failed run: what happened to a node, what a client saw, or which invariant was violated"""
+    """For a failed run, this says what happened to a node, what a client saw, or which invariant was violated."""
     events: list[str] = []
-    """the events of that run's summary, each with its time"""
+    """These are the events that the failed run's summary lists, each with its time."""
     anomalies: list[str] = []
-    """what the checkers call it, as ``checker:type``"""
+    """The checkers reported these anomalies, each written as ``checker:type``."""
     cause: str = ""
-    """the same word for the findings that one crash, error or run explains"""
+    """Findings that the same crash, error or run explains have the same identifier here."""
     is_undecided: bool = False
-    """whether it is a failure that may be new"""
+    """This is true for a failure if the gate could not decide whether the change introduced it."""
     proof: str = ""
-    """one sentence that says why the change is blamed"""
+    """One sentence says why the change is blamed."""
     key: str = ""
-    """One word by which a checked-in line can accept the finding, the same for every seed. Empty if none can."""
+    """A line in splitbrain-accepted.txt accepts the finding by this word, which is the same for every seed.
+
+    A finding without a key cannot be accepted.
+    """
     percent: float | None = None
-    """for a slowdown: by how much the metric grew"""
+    """For a slowdown, the metric grew by this percentage."""
     related_keys: list[str] = []
-    """those of the other slowdowns or anomalies that it reports, each of which needs its own line"""
+    """The finding also reports the slowdowns or anomalies with these keys. Each must be accepted separately."""
     details: list[str] = []
     places: list[SourceRange] = []
+    """The finding is about these lines of the working tree."""
     run: str = ""
-    """the directory of a run that shows it, with a report"""
+    """This is the directory of a run that shows the finding and has a report."""
     steps: str = ""
-    """the report whose sequence diagram opens at the step that does the harm"""
+    """This is the path of a report whose sequence diagram opens at the step that does the harm."""
     functions: list[str] = []
-    """the changed functions that an experiment has shown to cause it"""
+    """An experiment has shown that the changes to these functions cause the finding."""
     source: str = ""
-    """the numbered lines of ``places``"""
+    """This is the code at ``places``, with line numbers."""
     accepted: str = ""
-    """the reason in the line that accepts it"""
+    """If a line in splitbrain-accepted.txt accepts the finding, this is the reason that the line gives."""
 
     @property
     def stops(self) -> bool:
-        """Whether it keeps the change from being merged."""
+        """Whether the finding keeps the change from being merged."""
         return self.level == "failure" and not self.accepted
 
     @property
     def warns(self) -> bool:
+        """Whether the finding is a warning that nobody has accepted."""
         return self.level == "warning" and not self.accepted
 
 
 class Answer(msgspec.Struct, kw_only=True):
-    """The answer to one question."""
+    """The answer to one question. The field names are keys of ``gate.json``."""
 
     summary: str
-    """one sentence that says what was checked"""
+    """One sentence says what was checked."""
     brief: str = ""
-    """what a pass has shown, in a few words for its row"""
+    """If the answer passes, its row in the table of results shows these few words."""
     conclusion: str = ""
-    """a sentence for the verdict, if the whole gate passes without a warning"""
+    """If the whole gate passes without a warning, this sentence follows the verdict."""
     findings: list[Finding] = []
     limitations: list[Limitation] = []
-    """what the answer lacks"""
+    """Each limitation says what was not checked, or why the answer is uncertain."""
     table: list[list[str]] = []
-    """measurements; the first row has the headings"""
+    """The report shows these measurements as a table. The first row has the headings."""
     report: str = ""
-    """the report of the campaign behind the answer"""
+    """This is the path of the report of the campaign that made the answer's runs."""
     skipped: bool = False
-    """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
+    """This is true if the question was not asked, or nothing was measured. ``summary`` then says why."""
     tolerated: list[str] = []
-    """lines that say what the runs let pass, such as crashes and restarts"""
+    """Each line names something that the runs tolerated, such as crashes and restarts."""
     notable: list[str] = []
-    """lines on those of these things that the change has more often than the base, or that weaken the verdict"""
+    """Each line names something tolerated that the change has made more frequent, or that weakens the verdict."""
 
     def lacking(self, *effects: Effect) -> list[Limitation]:
-        """Return the limitations with these effects, the most important first."""
+        """Return the limitations that have one of these effects, the most important first."""
         return sorted(having(self.limitations, *effects), key=rank)
 
     @property
     def warnings(self) -> list[Limitation]:
-        """The warnings that a reviewer should see. The others are only for the report."""
-        return [one for one in self.lacking(Effect.WARNING) if one.rule.needs_review]
+        """The warnings that a reviewer should see. Other warnings appear only in the report."""
+        return [warning for warning in self.lacking(Effect.WARNING) if warning.rule.needs_review]
 
     @property
     def undecided(self) -> str:
-        """Why all or part of the question is still open; empty if it is not."""
-        return next((one.text for one in self.lacking(Effect.INCONCLUSIVE)), "")
+        """The main reason why the answer is inconclusive, or "" if there is none."""
+        reasons = self.lacking(Effect.INCONCLUSIVE)
+        return reasons[0].text if reasons else ""
 
     @property
     def weak(self) -> tuple[str, ...]:
-        """Why a pass says little."""
-        return tuple(one.text for one in self.lacking(Effect.WEAK))
+        """The reasons why a pass would be weak."""
+        return tuple(limitation.text for limitation in self.lacking(Effect.WEAK))
 
     @property
     def verdict(self) -> Verdict:
-        if any(found.stops for found in self.findings):
+        if any(finding.stops for finding in self.findings):
             return "invalid"
-        return "unknown" if self.lacking(Effect.INCONCLUSIVE) else "valid"
+        if self.lacking(Effect.INCONCLUSIVE):
+            return "unknown"
+        return "valid"
 
 
-def joined(places: Iterable[SourceRange]) -> list[SourceRange]:
-    """Merge each place with the one before it, if their lines touch."""
-    found: list[SourceRange] = []
+def merge_adjacent(places: Iterable[SourceRange]) -> list[SourceRange]:
+    """Merge each source range into the one before it, if it begins inside that range or right after it."""
+    merged: list[SourceRange] = []
     for place in places:
-        if found and found[-1].file == place.file and found[-1].first <= place.first <= found[-1].last + 1:
-            found[-1] = SourceRange(place.file, found[-1].first, max(found[-1].last, place.last))
+        if merged and _continues(place, merged[-1]):
+            previous = merged.pop()
+            merged.append(SourceRange(place.file, previous.first, max(previous.last, place.last)))
         else:
-            found.append(place)
-    return found
+            merged.append(place)
+    return merged
+
+
+def _continues(place: SourceRange, previous: SourceRange) -> bool:
+    return place.file == previous.file and previous.first <= place.first <= previous.last + 1
 
 
 def numbered_lines(places: Sequence[SourceRange]) -> str:
-    """Return the code at these places, whose paths are still absolute."""
-    lines = []
+    """Return the code in these source ranges, with line numbers. The paths must be absolute."""
+    numbered = []
     for place in places:
-        numbers = range(place.first, min(place.last, place.first + SOURCE_LINES_MAX) + 1)
-        code = dedent("\n".join(linecache.getline(place.file, number).rstrip() for number in numbers))
-        lines += [f"{number:>5}  {line}" for number, line in enumerate(code.split("\n"), place.first)]
-    return "\n".join(lines)
+        last = min(place.last, place.first + SOURCE_LINES_MAX)
+        lines = [linecache.getline(place.file, number).rstrip() for number in range(place.first, last + 1)]
+        code = dedent("\n".join(lines))
+        for number, line in enumerate(code.split("\n"), place.first):
+            numbered.append(f"{number:>5}  {line}")
+    return "\n".join(numbered)
 
 
-def one_per_cause(findings: Sequence[Finding]) -> list[Finding]:
-    """Merge the findings with the same cause into the gravest of them. Accepted ones stay apart from the others."""
+def merge_by_cause(findings: Sequence[Finding]) -> list[Finding]:
+    """Merge the findings that have the same cause. Accepted findings are never merged with unaccepted ones."""
+    groups: dict[object, list[Finding]] = {}
+    for index, finding in enumerate(findings):
+        if finding.cause:
+            is_accepted = bool(finding.accepted)
+            groups.setdefault((finding.cause, is_accepted), []).append(finding)
+        else:
+            groups[index] = [finding]
+    return [_merge(group) for group in groups.values()]
 
-    def gravity(one: Finding) -> tuple[bool, ...]:
-        return one.stops, one.stops and not one.key, one.is_undecided, one.warns
 
-    alike: dict[object, list[Finding]] = {}
-    for place, one in enumerate(findings):
-        alike.setdefault((one.cause, bool(one.accepted)) if one.cause else place, []).append(one)
-    merged = []
-    for some in alike.values():
-        first = max(some, key=gravity)
-        keys = [one.key for one in some if first.key and one.key and gravity(one) == gravity(first)]
-        related = [key for key in dict.fromkeys([*first.related_keys, *keys]) if key != first.key]
-        anomalies = list(dict.fromkeys(signature for one in (first, *some) for signature in one.anomalies))
-        merged.append(msgspec.structs.replace(first, related_keys=related, anomalies=anomalies))
-    return merged
+def _merge(group: Sequence[Finding]) -> Finding:
+    """Return the most severe finding, with the anomalies of all and the keys of those that are equally severe."""
+    worst = max(group, key=_severity)
+    keys = list(worst.related_keys)
+    if worst.key:
+        keys += [finding.key for finding in group if finding.key and _severity(finding) == _severity(worst)]
+    related_keys = [key for key in dict.fromkeys(keys) if key != worst.key]
+    anomalies = [anomaly for finding in (worst, *group) for anomaly in finding.anomalies]
+    return msgspec.structs.replace(worst, related_keys=related_keys, anomalies=list(dict.fromkeys(anomalies)))
+
+
+def _severity(finding: Finding) -> tuple[bool, ...]:
+    """Return a sort key that is greater for a more severe finding."""
+    is_unacceptable_failure = finding.stops and not finding.key
+    return finding.stops, is_unacceptable_failure, finding.is_undecided, finding.warns

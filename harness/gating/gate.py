@@ -18,7 +18,7 @@ import msgspec
 from harness.campaigns.dask.project_copies import Copies
 from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry, numbered_lines, one_per_cause
+from harness.gating.answers import Answer, Inquiry, merge_by_cause, numbered_lines
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.subject import Subject
 from harness.gating.results import skipped
@@ -33,7 +33,7 @@ from harness.gating.results.decision import (
     Section,
     agree_on_budget,
 )
-from harness.gating.results.minimum_work import FIRST_TURN_SHARE, Floor
+from harness.gating.results.minimum_work import FIRST_TURN_SHARE, MinimumWork
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.coverage import cases, guiding_values, untested
 from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
@@ -123,7 +123,7 @@ class ChangeGate:
 
     change: Change
     base: str
-    floor: Floor
+    floor: MinimumWork
     seed: int
     jobs: int
     tolerances: Mapping[str, float]
@@ -137,7 +137,7 @@ class ChangeGate:
 
     def __post_init__(self) -> None:
         self.seconds = self.floor.budget_s
-        self._accepting = acceptance.added(self.change)
+        self._accepting = acceptance.read_unexpired(self.change)
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
         self._risky: dict[Edit, None] = {}
@@ -352,7 +352,7 @@ class ChangeGate:
                 )
                 for place in finding.places
             ]
-        section.answer.findings = one_per_cause(section.answer.findings)
+        section.answer.findings = merge_by_cause(section.answer.findings)
         self._sections.append(section)
 
 

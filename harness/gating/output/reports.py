@@ -1,9 +1,9 @@
-"""Presents a gate's decision: as Markdown and annotations for a pull request, as JUnit and HTML."""
+"""Presents a gate's decision as JSON, plain text, Markdown, GitHub annotations, JUnit XML and HTML."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -13,7 +13,7 @@ import msgspec
 
 from harness.campaigns.output.markdown_summary import escaped
 from harness.diagnosis.prose import code_spans
-from harness.gating.answers import Finding
+from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary
 from harness.gating.output.summary import Point, actions, heading, worst_first
 from harness.gating.results import skipped
@@ -23,7 +23,10 @@ from harness.report import assets
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
 
-DECISION_FILE, SUMMARY_FILE, JUNIT_FILE, REPORT_FILE = "gate.json", "summary.md", "junit.xml", "report.html"
+DECISION_FILE = "gate.json"
+SUMMARY_FILE = "summary.md"
+JUNIT_FILE = "junit.xml"
+REPORT_FILE = "report.html"
 MARKS = {
     "passed": "✅",
     "accepted": "✅",
@@ -33,6 +36,7 @@ MARKS = {
     "not checked": "○",
     "not measured": "○",
 }
+"""The Markdown summary shows this symbol before each result."""
 TONES = {
     "passed": "valid",
     "accepted": "expected",
@@ -42,66 +46,90 @@ TONES = {
     "not checked": "not-checked",
     "not measured": "not-checked",
 }
-"""the classes that give a result its colour and sign on the page"""
+"""The HTML report gives each result this CSS class, which sets its colour and symbol."""
 
 
 def write(decision: Decision, directory: Path) -> Path:
-    """Write all files of a decision, and return its HTML report."""
-    write_atomic(directory / DECISION_FILE, msgspec.json.encode(_encodable(_stored(decision))))
+    """Write all files of a decision, and return the path of its HTML report."""
+    content = _escape_invalid_utf8(_json_content(decision))
+    write_atomic(directory / DECISION_FILE, msgspec.json.encode(content))
     write_atomic(directory / SUMMARY_FILE, markdown(decision))
     write_atomic(directory / JUNIT_FILE, junit(decision))
-    return assets.write(directory / REPORT_FILE, _encodable(html(decision, directory)))
+    page = _escape_invalid_utf8(html(decision, directory))
+    return assets.write(directory / REPORT_FILE, page)
 
 
-def _stored(decision: Decision) -> dict[str, Any]:
-    """Return the content of ``gate.json``, which also has what follows from the kinds of the limitations."""
+def _json_content(decision: Decision) -> dict[str, Any]:
+    """Return the content of ``gate.json``: the decision's fields, and some derived values for other programs."""
     content: dict[str, Any] = msgspec.to_builtins(decision)
-    for section, stored in zip(decision.sections, content["sections"], strict=True):
+    for section, stored_section in zip(decision.sections, content["sections"], strict=True):
         answer = section.answer
-        limitations = [msgspec.to_builtins(one) | {"effect": one.effect} for one in answer.limitations]
-        stored["answer"] |= {"undecided": answer.undecided, "weak": answer.weak, "limitations": limitations}
+        stored_answer = stored_section["answer"]
+        stored_answer["undecided"] = answer.undecided
+        stored_answer["weak"] = answer.weak
+        stored_answer["limitations"] = [
+            {**msgspec.to_builtins(limitation), "effect": limitation.effect}
+            for limitation in answer.limitations
+        ]
     return content
 
 
-def _encodable(value: Any) -> Any:
-    """Escape the bytes that are no UTF-8, as in the name of a file or a branch, in all strings of a JSON value."""
+def _escape_invalid_utf8(value: Any) -> Any:
+    """Escape what UTF-8 cannot encode in all strings of a JSON value. A file's name may have such characters."""
     if isinstance(value, dict):
-        return {key: _encodable(one) for key, one in value.items()}
+        return {key: _escape_invalid_utf8(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [*map(_encodable, value)]
-    return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value
-
-
-def _described(section: Section, finding: Finding) -> list[str]:
-    remedies = (f"{what}: {text}" for what, text in actions(section, finding))
-    anomalies = [f"Anomalies: {', '.join(finding.anomalies)}"] if finding.anomalies else []
-    lines = heading(finding), *anomalies, *finding.events, *finding.details, *remedies
-    return [" ".join(line.split()) for line in lines]
-
-
-def _outcome(section: Section) -> str:
-    answer = section.answer
-    still_open = f" Still open: {answer.undecided}." if answer.undecided else ""
-    return " ".join(f"{answer.summary}{still_open}".split())
-
-
-def _listed(section: Section) -> list[Limitation]:
-    """Return the limitations of an answer, except the one that its outcome has."""
-    others = section.answer.lacking(Effect.INCONCLUSIVE)[1:]
-    return [*others, *section.answer.lacking(Effect.WEAK, Effect.WARNING, Effect.NOTE)]
+        return [_escape_invalid_utf8(item) for item in value]
+    if isinstance(value, str):
+        return value.encode(errors="backslashreplace").decode()
+    return value
 
 
 def console_lines(section: Section) -> Iterator[str]:
-    """Yield the whole of an answer. Each line begins with our own text, so a CI server takes none for a command."""
+    """Yield a whole answer as plain text.
+
+    Each line begins with our own text, so that a CI server cannot mistake a system's output for a command.
+    """
     yield f"{section.title}: {section.word}. {_outcome(section)}"
     for finding in worst_first(section):
-        first, *rest = _described(section, finding)
-        yield f"  - {first}"
-        yield from (f"    | {line}" for line in rest)
-    for limitation in _listed(section):
-        yield f"  - {' '.join(limitation.text.split())}"
-        yield from (f"    | {' '.join(line.split())}" for line in limitation.details)
-    yield from (f"  - {' '.join(line.split())}" for line in section.answer.tolerated)
+        yield from _list_item(heading(finding), _finding_details(section, finding))
+    for limitation in _further_limitations(section):
+        yield from _list_item(limitation.text, limitation.details)
+    for line in section.answer.tolerated:
+        yield from _list_item(line)
+
+
+def _list_item(text: str, details: Iterable[str] = ()) -> Iterator[str]:
+    yield f"  - {_single_line(text)}"
+    for detail in details:
+        yield f"    | {_single_line(detail)}"
+
+
+def _finding_details(section: Section, finding: Finding) -> Iterator[str]:
+    if finding.anomalies:
+        yield f"Anomalies: {', '.join(finding.anomalies)}"
+    yield from finding.events
+    yield from finding.details
+    for action in actions(section, finding):
+        yield f"{action.label}: {action.text}"
+
+
+def _outcome(section: Section) -> str:
+    """Return what an answer checked, and the main reason why it is inconclusive if there is one."""
+    text = section.answer.summary
+    if section.answer.undecided:
+        text += f" Still open: {section.answer.undecided}."
+    return _single_line(text)
+
+
+def _further_limitations(section: Section) -> list[Limitation]:
+    """Return the limitations of an answer, except the one that ``_outcome`` already states."""
+    further_inconclusive = section.answer.lacking(Effect.INCONCLUSIVE)[1:]
+    return further_inconclusive + section.answer.lacking(Effect.WEAK, Effect.WARNING, Effect.NOTE)
+
+
+def _single_line(text: str) -> str:
+    return " ".join(text.split())
 
 
 def markdown(decision: Decision) -> str:
@@ -109,146 +137,220 @@ def markdown(decision: Decision) -> str:
     lines = [f"## {MARKS[decision.word]} {escaped(decision.headline)}", ""]
     points = summary.points(decision)
     for point in points:
-        lines += _paragraphs(decision, point)
+        lines += _markdown_point(decision, point)
     if not points:
-        lines += [_text(summary.reason(decision)), ""]
-    if rows := summary.rows(decision):
-        lines += ["| Splitbrain checked | Result | Evidence |", "|---|---|---|"]
-        lines += [*(_row(decision, one) for one in rows), ""]
-    remarks = summary.after_failure(decision), *summary.tolerated(decision)
-    lines += [f"{_text(line)}\n" for line in remarks if line]
-    what, command = summary.again(decision)
-    return "\n".join([*lines, f"{escaped(decision.versions)} {what}: {_code(command)}", ""])
+        lines += [_markdown_text(summary.reason(decision)), ""]
+    lines += _markdown_table(decision)
+    remarks = [summary.skipped_after_failure(decision), *summary.tolerated(decision)]
+    lines += [f"{_markdown_text(remark)}\n" for remark in remarks if remark]
+    label, command = summary.closing_command(decision)
+    lines.append(f"{escaped(decision.versions)} {label}: {_markdown_code(command)}")
+    return "\n".join(lines) + "\n"
 
 
-def _row(decision: Decision, section: Section) -> str:
-    label, evidence = escaped(summary.label(decision, section)), _text(summary.statement(section))
-    return f"| {label} | {MARKS[section.word]} {section.word} | {evidence} |"
+def _markdown_point(decision: Decision, point: Point) -> Iterator[str]:
+    """Yield the text of a point. A finding that blocks the merge or has a failed run is shown in full."""
+    text = _markdown_text(summary.point_text(decision, point))
+    blocks_merge = bool(decision.deciding)
+    yield f"**{text}**\n" if blocks_merge else f"{text}\n"
+    finding = point.finding
+    if finding is not None and (blocks_merge or finding.run):
+        yield from _markdown_finding(point.section, finding)
 
 
-def _text(text: str) -> str:
-    """Escape a text, but keep its names in backticks as code. A bar in one would end the cell of a table."""
-    parts = []
-    for part, is_code in code_spans(" ".join(text.split())):
-        if is_code and "|" not in part:
-            parts.append(f"`{printable(part)}`")
-        else:  # escaping strips the spaces at both ends
-            parts.append(
-                " " * part.startswith(" ") + escaped(part) + " " * (part != " " and part.endswith(" "))
-            )
-    return "".join(parts)
-
-
-def _paragraphs(decision: Decision, point: Point) -> Iterator[str]:
-    """Yield a point as Markdown. A failure comes with its lines of code, and with what to do."""
-    text, finding = _text(summary.named(decision, point)), point.finding
-    yield f"**{text}**\n" if decision.deciding else f"{text}\n"
-    if finding is None or not (finding.run or decision.deciding):
-        return
+def _markdown_finding(section: Section, finding: Finding) -> Iterator[str]:
+    """Yield a finding's code, events and details, and what to do about it."""
     if finding.source:
-        yield "".join(f"    {printable(line)}\n" for line in finding.source.splitlines())
+        for line in finding.source.splitlines():
+            yield f"    {printable(line)}"
+        yield ""
     if finding.events:
-        yield "".join(f"{number}. {_text(one)}\n" for number, one in enumerate(finding.events, 1))
-    said = finding.symptom.rstrip(".…")  # a detail may repeat it at greater length
-    yield from (f"- {_text(one)}" for one in finding.details if not (said and one.startswith(said)))
-    yield from (f"- {what}: {_code(line)}" for what, line in actions(point.section, finding))
+        for number, event in enumerate(finding.events, 1):
+            yield f"{number}. {_markdown_text(event)}"
+        yield ""
+    # If the symptom was shortened, one of the details has its full text.
+    symptom_start = finding.symptom.rstrip(".…")
+    for detail in finding.details:
+        repeats_symptom = bool(symptom_start) and detail.startswith(symptom_start)
+        if not repeats_symptom:
+            yield f"- {_markdown_text(detail)}"
+    for action in actions(section, finding):
+        yield f"- {action.label}: {_markdown_code(action.text)}"
     yield ""
 
 
-def _code(text: str) -> str:
-    """Return text as inline code, between more backticks than it has."""
+def _markdown_table(decision: Decision) -> Iterator[str]:
+    """Yield the table of results, unless it would have no rows."""
+    sections = summary.rows(decision)
+    if not sections:
+        return
+    yield "| Splitbrain checked | Result | Evidence |"
+    yield "|---|---|---|"
+    for section in sections:
+        label = escaped(summary.row_label(decision, section))
+        evidence = _markdown_text(summary.row_evidence(section))
+        yield f"| {label} | {MARKS[section.word]} {section.word} | {evidence} |"
+    yield ""
+
+
+def _markdown_text(text: str) -> str:
+    """Escape a text for Markdown. Spans in backticks stay code, unless a "|" in one would end a table's cell."""
+    parts = []
+    for part, is_code in code_spans(_single_line(text)):
+        if is_code and "|" not in part:
+            parts.append(f"`{printable(part)}`")
+        else:
+            parts.append(_escape_keeping_spaces(part))
+    return "".join(parts)
+
+
+def _escape_keeping_spaces(text: str) -> str:
+    """Escape a text for Markdown, and restore the spaces at its ends, which ``escaped`` strips."""
+    if text == " ":
+        return text
+    leading = " " if text.startswith(" ") else ""
+    trailing = " " if text.endswith(" ") else ""
+    return leading + escaped(text) + trailing
+
+
+def _markdown_code(text: str) -> str:
+    """Return a text as inline code. The fence has more backticks than the text, so the text cannot close it."""
     fence = "`" * (text.count("`") + 1)
-    return f"{fence} {printable(' '.join(text.split()))} {fence}"
+    return f"{fence} {printable(_single_line(text))} {fence}"
 
 
 def github_annotations(decision: Decision) -> Iterator[str]:
-    """Yield the commands by which GitHub Actions shows findings at their lines. It shows only the first few."""
-    found = [
-        (section, one)
-        for section in decision.sections
-        for one in section.answer.findings
-        if one.level != "note"
-    ]
-    room = ANNOTATIONS_MAX
-    for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
-        level = "error" if finding.stops else "notice" if finding.accepted else "warning"
-        message = _for_github("\n".join(filter(None, [finding.symptom, finding.text, *finding.details])))
-        title = f"title={_property(section.title)}"
-        places = [f"file={_property(p.file)},line={p.first},endLine={p.last},{title}" for p in finding.places]
-        places = places or [title]
+    """Yield the workflow commands with which GitHub Actions shows findings at their lines, and limitations."""
+    exercise_warnings_left = ANNOTATIONS_MAX
+    for section, finding in _findings_to_annotate(decision):
+        annotations = _finding_annotations(section, finding)
         if section.question == NOTICED and not finding.stops:
-            places = places[:room]
-            room -= len(places)
-        yield from (f"::{level} {place}::{message}" for place in places)
+            annotations = annotations[:exercise_warnings_left]
+            exercise_warnings_left -= len(annotations)
+        yield from annotations
     for point in summary.points(decision):
         if point.limitation is not None:
-            yield f"::warning title={_property(point.section.title)}::{_for_github(point.text)}"
+            yield f"::warning title={_github_property(point.section.title)}::{_github_message(point.text)}"
 
 
-def _for_github(text: str) -> str:
+def _findings_to_annotate(decision: Decision) -> list[tuple[Section, Finding]]:
+    """Return all findings except notes. Failures come first, because GitHub shows only the first few."""
+    failures = []
+    others = []
+    for section in decision.sections:
+        for finding in section.answer.findings:
+            if finding.stops:
+                failures.append((section, finding))
+            elif finding.level != "note":
+                others.append((section, finding))
+    return failures + others
+
+
+def _finding_annotations(section: Section, finding: Finding) -> list[str]:
+    """Return an annotation for each place of a finding, or one without a location if it has no place."""
+    level = _github_level(finding)
+    title = _github_property(section.title)
+    paragraphs = [finding.symptom, finding.text, *finding.details]
+    message = _github_message("\n".join(paragraph for paragraph in paragraphs if paragraph))
+    if not finding.places:
+        return [f"::{level} title={title}::{message}"]
+    annotations = []
+    for place in finding.places:
+        location = f"file={_github_property(place.file)},line={place.first},endLine={place.last}"
+        annotations.append(f"::{level} {location},title={title}::{message}")
+    return annotations
+
+
+def _github_level(finding: Finding) -> str:
+    if finding.stops:
+        return "error"
+    if finding.accepted:
+        return "notice"
+    return "warning"
+
+
+def _github_message(text: str) -> str:
+    """Escape the message of a workflow command."""
     return printable(text).replace("%", "%25").replace("\n", "%0A")
 
 
-def _property(text: str) -> str:
-    return _for_github(text).replace(":", "%3A").replace(",", "%2C")
-
-
-def _message(section: Section) -> str:
-    """Return why a test case fails, with the identifiers of its anomalies for the tools that group failures."""
-    findings = section.answer.findings
-    deciding = [one for one in findings if one.stops][:1] or [one for one in findings if one.is_undecided]
-    text = deciding[0].text if section.answer.verdict == "invalid" else section.answer.undecided
-    anomalies = ", ".join(signature for one in deciding for signature in one.anomalies)
-    return f"{text} [{anomalies}]" if anomalies else text
+def _github_property(text: str) -> str:
+    """Escape the value of a workflow command's property, such as ``title``."""
+    return _github_message(text).replace(":", "%3A").replace(",", "%2C")
 
 
 def junit(decision: Decision) -> str:
-    """Return JUnit XML with a test case for each protocol and question. An inconclusive one fails."""
-    failures = sum(section.answer.verdict != "valid" for section in decision.sections)
-    is_too_weak = decision.is_strict and bool(decision.weaknesses)
-    tests = max(1, len(decision.sections)) + is_too_weak
-    totals = {"tests": str(tests), "failures": str(failures + is_too_weak), "errors": "0"}
+    """Return JUnit XML with a test case for each section. The case of an inconclusive answer fails."""
+    cases = []
+    if not decision.sections:
+        cases.append(Element("testcase", classname="gate", name="no protocol is affected", time="0"))
+    if decision.is_strict and decision.weaknesses:
+        weak_pass = Element("testcase", classname="gate", name="the pass is not weak", time="0")
+        SubElement(weak_pass, "failure", type="unknown", message="; ".join(decision.weaknesses))
+        cases.append(weak_pass)
+    cases += [_junit_case(section) for section in decision.sections]
+
+    failed_cases = [case for case in cases if case.find("failure") is not None]
+    totals = {"tests": str(len(cases)), "failures": str(len(failed_cases)), "errors": "0"}
     suites = Element("testsuites", totals)
     suite = SubElement(suites, "testsuite", totals, name="gate")
     properties = SubElement(suite, "properties")
-    for name, commit in (("base", decision.base), ("head", decision.head)):
-        SubElement(properties, "property", name=name, value=commit)
-    if not decision.sections:
-        SubElement(suite, "testcase", classname="gate", name="no protocol is affected", time="0")
-    if is_too_weak:
-        case = SubElement(suite, "testcase", classname="gate", name="the pass is not weak", time="0")
-        SubElement(case, "failure", type="unknown", message="; ".join(decision.weaknesses))
-    for section in decision.sections:
-        group = f"gate.{section.protocol}" if section.protocol else "gate"
-        case = SubElement(
-            suite, "testcase", classname=group, name=section.question, time=f"{section.seconds:.3f}"
-        )
-        text = "\n".join(console_lines(section))
-        if section.answer.verdict == "valid":
-            if section.answer.skipped:
-                SubElement(case, "skipped", message=section.answer.summary)
-            SubElement(case, "system-out").text = text
-        else:
-            message = _message(section)
-            SubElement(case, "failure", type=section.answer.verdict, message=message).text = text
+    SubElement(properties, "property", name="base", value=decision.base)
+    SubElement(properties, "property", name="head", value=decision.head)
+    suite.extend(cases)
     indent(suites)
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n{printable(tostring(suites, encoding="unicode"))}\n'
+    xml = printable(tostring(suites, encoding="unicode"))
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{xml}\n'
+
+
+def _junit_case(section: Section) -> Element:
+    answer = section.answer
+    classname = f"gate.{section.protocol}" if section.protocol else "gate"
+    case = Element("testcase", classname=classname, name=section.question, time=f"{section.seconds:.3f}")
+    if answer.verdict == "valid":
+        if answer.skipped:
+            SubElement(case, "skipped", message=answer.summary)
+        body = SubElement(case, "system-out")
+    else:
+        body = SubElement(case, "failure", type=answer.verdict, message=_junit_failure_message(answer))
+    body.text = "\n".join(console_lines(section))
+    return case
+
+
+def _junit_failure_message(answer: Answer) -> str:
+    """Return why a test case fails. It ends with the anomalies, by which CI tools can group failures."""
+    if answer.verdict == "invalid":
+        first_failure = next(finding for finding in answer.findings if finding.stops)
+        text = first_failure.text
+        anomalies = first_failure.anomalies
+    else:
+        undecided = [finding for finding in answer.findings if finding.is_undecided]
+        text = answer.undecided
+        anomalies = [anomaly for finding in undecided for anomaly in finding.anomalies]
+    if not anomalies:
+        return text
+    return f"{text} [{', '.join(anomalies)}]"
 
 
 def html(decision: Decision, directory: Path) -> str:
-    """Return the report, with links that are relative to its ``directory``."""
+    """Return the HTML report. Its links are relative to ``directory``, where it will be stored."""
 
     def link(page: str | Path) -> str:
-        return quote(bytes(Path(os.path.relpath(page, directory)))) if Path(page).is_file() else ""
+        """Return the relative URL of a page, or "" if the page does not exist."""
+        if not Path(page).is_file():
+            return ""
+        relative_path = os.path.relpath(page, directory)
+        return quote(os.fsencode(relative_path))
 
+    asked = [section for section in decision.sections if not skipped.is_after_failure(section.answer)]
     return assets.render(
         "gate.html.j2",
         (),
         decision=decision,
         link=link,
-        asked=[one for one in decision.sections if not skipped.is_after_failure(one.answer)],
+        asked=asked,
         outcome=_outcome,
-        listed=_listed,
+        listed=_further_limitations,
         summary=summary,
         tones=TONES,
     )

@@ -1,4 +1,7 @@
-"""Chooses what a reviewer reads of a gate's decision: whether to merge, why, and what to do next."""
+"""Chooses what a reviewer reads of a gate's decision: whether to merge, why, and what to do next.
+
+The terminal, the Markdown summary and the HTML report all take their sentences from here.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +25,23 @@ from harness.storage import shrunk
 from harness.storage.store import run_argument
 from splitbrain_io.english import listing
 
-SKIPPED_MAX = 10
-REPLAY, CONFIRM = "Replay it", "Confirm a fix"
+SKIPPED_FILES_MAX = 10
+"""If nothing was run, the summary names at most this many of the changed files."""
 NO_SLOWDOWN = "No measured cost or latency grew by more than its tolerance."
 ADVICE = {
     CHECKED: "Make sure that this hides no failure.",
     DEPLOYABLE: "Make sure that old and new nodes still work together.",
     SLOWER: "Check this cost by hand.",
 }
-"""what to do about a warning; those of the other questions say it themselves"""
+"""This advice follows a warning of these questions. The warnings of other questions include their own."""
+
+# These labels introduce the commands for a failed run.
+REPLAY = "Replay it"
+CONFIRM = "Confirm a fix"
 
 
 class Point(NamedTuple):
-    """Something that the reviewer must know, and the finding or the limitation that it comes from."""
+    """One thing that the reviewer must know, with the finding or the limitation that it comes from."""
 
     section: Section
     text: str
@@ -43,241 +50,381 @@ class Point(NamedTuple):
 
     @property
     def is_always_shown(self) -> bool:
-        """Whether the terminal has it, however little room is left."""
-        return self.is_weakness or (self.finding is not None and _lacks_sync(self.finding))
+        """Whether the terminal shows the point even if that exceeds its limit of lines."""
+        if self.is_weakness:
+            return True
+        return self.finding is not None and _warns_of_missing_sync(self.finding)
 
     @property
     def is_weakness(self) -> bool:
+        """Whether the point says why a pass is weak."""
         return self.limitation is not None and self.limitation.effect is Effect.WEAK
+
+
+class Action(NamedTuple):
+    """Something that the author can do about a finding."""
+
+    label: str
+    text: str
+    """The author copies this text: a command, or a line for splitbrain-accepted.txt."""
 
 
 def points(decision: Decision) -> list[Point]:
     """Return why a change has not passed, or else what to check before it is merged. The main point is first."""
     if decision.deciding:
-        return _each_cause_once([point for section in decision.deciding for point in _obstacles(section)])
-    sections = sorted(decision.sections, key=lambda one: one.question not in (NOTICED, TESTED))
-    weak = [(one, section) for section in sections for one in section.answer.lacking(Effect.WEAK)]
-    weak.sort(key=lambda pair: rank(pair[0]))
-    reasons = [_point(section, one) for one, section in weak]
-    warnings = [point for section in sections for point in _warnings(section)]
-    distinct: dict[tuple[str, str], Point] = {}
-    for point in (*reasons, *warnings):
-        distinct.setdefault((point.section.protocol, point.text), point)
-    found = list(distinct.values())
-    # A terminal shows only the first few warnings, and a weakened check can hide any failure.
-    return [*found[:1], *sorted(found[1:], key=lambda point: point.section.question != CHECKED)]
+        return _points_against_merging(decision)
+    return _points_to_review(decision)
 
 
-def _each_cause_once(found: list[Point]) -> list[Point]:
-    """Put the failures that may be new first, and leave out what two questions found, unless a line can accept it."""
-    distinct: dict[object, Point] = {}
-    for place, point in enumerate(found):
+def _points_against_merging(decision: Decision) -> list[Point]:
+    """Return the points of a failed or inconclusive gate, beginning with the failures that may be new."""
+    blocking = [point for section in decision.deciding for point in _blocking_points(section)]
+    return sorted(_without_repeated_causes(blocking), key=_is_undecided_failure, reverse=True)
+
+
+def _is_undecided_failure(point: Point) -> bool:
+    return point.finding is not None and point.finding.is_undecided
+
+
+def _without_repeated_causes(all_points: list[Point]) -> list[Point]:
+    """Keep only the first point for each cause in a system, since several questions may find the same one.
+
+    A finding with a key is always kept, because it needs its own line to be accepted.
+    """
+    seen_causes = set()
+    kept = []
+    for point in all_points:
         finding = point.finding
-        is_shared = finding is not None and finding.cause and not finding.key
-        distinct.setdefault(
-            (point.section.protocol, finding.cause) if finding and is_shared else place, point
-        )
-    return sorted(distinct.values(), key=lambda point: not (point.finding and point.finding.is_undecided))
+        if finding is not None and finding.cause and not finding.key:
+            cause = (point.section.protocol, finding.cause)
+            if cause in seen_causes:
+                continue
+            seen_causes.add(cause)
+        kept.append(point)
+    return kept
 
 
-def _point(section: Section, limitation: Limitation) -> Point:
+def _blocking_points(section: Section) -> Iterator[Point]:
+    """Yield why an answer has failed or is inconclusive."""
+    findings = worst_first(section)
+    if section.answer.verdict == "invalid":
+        for finding in findings:
+            if finding.stops:
+                yield Point(section, _failure_text(finding), finding)
+        return
+    for limitation in section.answer.lacking(Effect.INCONCLUSIVE):
+        yield _limitation_point(section, limitation)
+    for finding in findings:
+        warns_of_failed_run = finding.warns and bool(finding.run)
+        if warns_of_failed_run or _warns_of_missing_sync(finding):
+            yield Point(section, heading(finding), finding)
+
+
+def _failure_text(finding: Finding) -> str:
+    """Return the location and symptom of a failure, or its full text if it has no symptom or can be accepted."""
+    if finding.key or not finding.symptom:
+        return heading(finding)
+    return _location_prefix(finding) + finding.symptom
+
+
+def _points_to_review(decision: Decision) -> list[Point]:
+    """Return the points of a gate whose answers all pass: why the pass is weak, and then the warnings."""
+    exercised = [section for section in decision.sections if section.question in (NOTICED, TESTED)]
+    others = [section for section in decision.sections if section.question not in (NOTICED, TESTED)]
+    sections = exercised + others
+    warnings = [point for section in sections for point in _warning_points(section)]
+    distinct: dict[tuple[str, str], Point] = {}
+    for point in _weakness_points(sections) + warnings:
+        distinct.setdefault((point.section.protocol, point.text), point)
+    if not distinct:
+        return []
+    main, *further = distinct.values()
+    # Edits to checks come next: a weakened check can hide any failure, and a terminal shows only a few points.
+    about_checks = [point for point in further if point.section.question == CHECKED]
+    remaining = [point for point in further if point.section.question != CHECKED]
+    return [main, *about_checks, *remaining]
+
+
+def _weakness_points(sections: list[Section]) -> list[Point]:
+    """Return the reasons why a pass is weak, the most important first."""
+    weaknesses = [
+        (section, limitation) for section in sections for limitation in section.answer.lacking(Effect.WEAK)
+    ]
+
+    def rank_of(weakness: tuple[Section, Limitation]) -> int:
+        _section, limitation = weakness
+        return rank(limitation)
+
+    weaknesses.sort(key=rank_of)
+    return [_limitation_point(section, limitation) for section, limitation in weaknesses]
+
+
+def _limitation_point(section: Section, limitation: Limitation) -> Point:
     return Point(section, sentence(limitation.text), limitation=limitation)
 
 
-def _obstacles(section: Section) -> Iterator[Point]:
-    findings = worst_first(section)
-    if section.answer.verdict == "invalid":
-        yield from (Point(section, _harm(finding), finding) for finding in findings if finding.stops)
-    else:
-        yield from (_point(section, one) for one in section.answer.lacking(Effect.INCONCLUSIVE))
-        hints = [one for one in findings if (one.run and one.warns) or _lacks_sync(one)]
-        yield from (Point(section, heading(one), one) for one in hints)
+def _warning_points(section: Section) -> Iterator[Point]:
+    """Yield the warnings of an answer that the summary shows.
 
-
-def _harm(finding: Finding) -> str:
-    """Say where the harm is done, and what a client saw of it. A failure that a line can accept says why."""
-    if finding.key or not finding.symptom:
-        return heading(finding)
-    return _where(finding) + finding.symptom
-
-
-def _warnings(section: Section) -> Iterator[Point]:
-    """Yield the first warning of an answer. No edit to a check, and no vanished sync, may hide behind it."""
+    Of its findings, these are the first warning, every edit to a check and every missing sync.
+    """
     warnings = [
-        finding for finding in section.answer.findings if finding.warns and not _is_repeated(section, finding)
+        finding
+        for finding in section.answer.findings
+        if finding.warns and not _repeats_weakness(section, finding)
     ]
-    others = [one for one in warnings[1:] if section.question == CHECKED or _lacks_sync(one)]
-    shown = [*warnings[:1], *others]
-    more = f"The report has {len(warnings) - len(shown)} more." if shown != warnings else ""
+    shown = [
+        finding
+        for index, finding in enumerate(warnings)
+        if index == 0 or section.question == CHECKED or _warns_of_missing_sync(finding)
+    ]
+    hidden_count = len(warnings) - len(shown)
+    more = f"The report has {hidden_count} more." if hidden_count else ""
     for finding in shown:
-        parts = heading(finding), _advice(section, finding), more
-        yield Point(section, " ".join(filter(None, parts)), finding)
-    yield from (_point(section, one) for one in section.answer.warnings)
+        yield Point(section, _join_sentences(heading(finding), _advice(section, finding), more), finding)
+    for limitation in section.answer.warnings:
+        yield _limitation_point(section, limitation)
 
 
 def _advice(section: Section, finding: Finding) -> str:
-    if not _lacks_sync(finding):
-        return ADVICE.get(section.question, "")
-    return f"Restore it, or add `{acceptance.suggestion(section.protocol, finding)}` to {acceptance.FILE}."
+    """Return what to do about a warning, or "" if the warning says that itself."""
+    if _warns_of_missing_sync(finding):
+        line = acceptance.suggestion(section.protocol, finding)
+        return f"Restore it, or add `{line}` to {acceptance.FILE}."
+    return ADVICE.get(section.question, "")
 
 
-def _is_repeated(section: Section, finding: Finding) -> bool:
-    """Return whether a warning only marks a line, which the reason for a weak pass names too."""
-    named_lines = {name for one in section.answer.lacking(Effect.WEAK) for name in one.names}
-    lines = {f"{Path(place.file).name}:{place.first}" for place in finding.places}
-    return not finding.details and bool(lines & named_lines)
+def _repeats_weakness(section: Section, finding: Finding) -> bool:
+    """Return whether a warning only points at a source line that a reason for the weak pass already names."""
+    if finding.details:
+        return False
+    already_named = {name for weakness in section.answer.lacking(Effect.WEAK) for name in weakness.names}
+    return any(f"{Path(place.file).name}:{place.first}" in already_named for place in finding.places)
 
 
 def tolerated(decision: Decision) -> list[str]:
-    """Return what the runs let pass, if a reviewer must know it. The report has the rest."""
-    return [line for one in decision.sections for line in one.answer.notable]
+    """Return what the runs tolerated, as far as a reviewer must know it. The report has the rest."""
+    return [line for section in decision.sections for line in section.answer.notable]
 
 
 def reason(decision: Decision) -> str:
-    """Return the sentences that follow the headline."""
-    if found := points(decision):
-        return named(decision, found[0])
-    if decision.skipped and not decision.sections:
-        return f"Nothing was run, because the change edits only {listing(decision.skipped, SKIPPED_MAX)}."
-    if not decision.sections:
-        return "The change affects no system under test, so nothing was run."
-    conclusions = [one.answer.conclusion for one in decision.sections if one.answer.conclusion]
-    return " ".join([*conclusions, "The change can be merged."])
+    """Return the main reason for the verdict, which follows the headline."""
+    all_points = points(decision)
+    if all_points:
+        return point_text(decision, all_points[0])
+    if decision.sections:
+        conclusions = [section.answer.conclusion for section in decision.sections]
+        return _join_sentences(*conclusions, "The change can be merged.")
+    if decision.skipped:
+        files = listing(decision.skipped, SKIPPED_FILES_MAX)
+        return f"Nothing was run, because the change edits only {files}."
+    return "The change affects no system under test, so nothing was run."
 
 
-def retry(decision: Decision) -> str:
-    """Return the command of an inconclusive gate with the flags that its reasons ask for; "" if they ask for none."""
+def retry_command(decision: Decision) -> str:
+    """Return the command that may settle an inconclusive gate, or "" if no flag would help.
+
+    A limitation may name a flag that needs another value. ``--minutes`` gets a larger one. Any other such flag is
+    dropped, so that the next gate draws a new ``--seed``, for example.
+    """
     if decision.verdict != "unknown":
         return ""
-    flags = {point.limitation.rule.flag for point in points(decision) if point.limitation} - {""}
-    words = [word for word in shlex.split(decision.command) if word.partition("=")[0] not in flags]
-    if MINUTES in flags:
-        estimates = (one.minutes for one in decision.limitations if one.minutes)
-        doubled = min(math.ceil(2 * decision.minutes), MINUTES_MAX)
-        words.append(f"{MINUTES}={max(estimates, default=doubled)}")
-    return shlex.join(words) if flags else ""
+    limitations = [point.limitation for point in points(decision) if point.limitation is not None]
+    flags_to_change = {limitation.rule.flag for limitation in limitations if limitation.rule.flag}
+    if not flags_to_change:
+        return ""
+    arguments = []
+    for argument in shlex.split(decision.command):
+        flag, _, _value = argument.partition("=")
+        if flag not in flags_to_change:
+            arguments.append(argument)
+    if MINUTES in flags_to_change:
+        arguments.append(f"{MINUTES}={_recommended_minutes(decision)}")
+    return shlex.join(arguments)
 
 
-def again(decision: Decision) -> tuple[str, str]:
-    """Return the command with which a summary ends, after the words that introduce it."""
-    command = retry(decision)
-    return ("Try this next", command) if command else ("Repeat the gate", decision.command)
+def _recommended_minutes(decision: Decision) -> int:
+    """Return the largest budget that a limitation recommends, or else twice the budget that the gate had."""
+    estimates = [limitation.minutes for limitation in decision.limitations if limitation.minutes]
+    if estimates:
+        return max(estimates)
+    return min(math.ceil(2 * decision.minutes), MINUTES_MAX)
 
 
-def named(decision: Decision, point: Point) -> str:
-    """Return the text of a point, after its system if the gate has several."""
-    is_ambiguous = len(decision.systems) > 1 and point.section.protocol
-    return f"{point.section.protocol}: {point.text}" if is_ambiguous else point.text
+def closing_command(decision: Decision) -> tuple[str, str]:
+    """Return the label and the text of the command with which a summary ends."""
+    retry = retry_command(decision)
+    if retry:
+        return "Try this next", retry
+    return "Repeat the gate", decision.command
+
+
+def point_text(decision: Decision, point: Point) -> str:
+    """Return the text of a point. If the gate has several systems, it begins with the system's name."""
+    system = point.section.protocol
+    if system and len(decision.systems) > 1:
+        return f"{system}: {point.text}"
+    return point.text
 
 
 def rows(decision: Decision) -> list[Section]:
-    """Return the answers that get a row. That about the checks gets one only if the change edits them."""
-    return [
-        one
-        for one in decision.sections
-        if one.question != CHECKED or one.answer.findings or one.answer.limitations
-        if not skipped.is_after_failure(one.answer)
-    ]
+    """Return the sections that get a row in the table of results."""
+    return [section for section in decision.sections if _has_row(section)]
 
 
-def after_failure(decision: Decision) -> str:
-    """Return one sentence about all that was skipped because the change had failed; "" if nothing was."""
-    moot = [one for one in decision.sections if skipped.is_after_failure(one.answer)]
-    asked = {one.protocol for one in decision.sections if one not in moot}
-    systems = list(dict.fromkeys(one.protocol for one in moot if one.protocol and one.protocol not in asked))
-    has_several = len(asked - {""}) > 1
-    statements = [
-        f"{one.statement} ({one.protocol})" if has_several and one.protocol else one.statement
-        for one in moot
-        if one.protocol not in systems and one.question != CHECKED
-    ]
-    parts = [
-        listing(statements, len(moot)),
-        f"all checks of {listing(systems, len(moot))}" if systems else "",
-    ]
-    return f"Skipped after the failure: {'; '.join(filter(None, parts))}." if any(parts) else ""
+def _has_row(section: Section) -> bool:
+    answer = section.answer
+    if skipped.is_after_failure(answer):
+        return False
+    if section.question == CHECKED:  # This question matters only if the change edits the checks.
+        return bool(answer.findings or answer.limitations)
+    return True
 
 
-def label(decision: Decision, section: Section) -> str:
+def row_label(decision: Decision, section: Section) -> str:
+    """Return the first cell of a section's row. It names the system only if the gate has several."""
     return section.title if len(decision.systems) > 1 else section.statement
 
 
-def statement(section: Section) -> str:
-    """Return the sentence in an answer's row."""
+def row_evidence(section: Section) -> str:
+    """Return the sentence that supports the result in a section's row."""
     answer = section.answer
     if answer.verdict == "unknown":
         return sentence(answer.undecided)
-    if failures := [finding for finding in worst_first(section) if finding.level == "failure"]:
-        return _without_symptom(failures[0])
+    failures = [finding for finding in worst_first(section) if finding.level == "failure"]
+    if failures:
+        return _heading_without_symptom(failures[0])
     if answer.skipped:
         return answer.summary
     if section.word == "warning":
-        warnings = (re.split(r"[.;] ", _without_symptom(one))[0] for one in answer.findings if one.warns)
-        concerns = [
-            *(one.subject for one in answer.lacking(Effect.WEAK)),
-            *warnings,
-            *(one.subject for one in answer.warnings),
-        ]
-        return sentence(concerns[0])
-    return answer.brief or (NO_SLOWDOWN if section.question == SLOWER else answer.summary)
+        return sentence(_main_concern(section))
+    if answer.brief:
+        return answer.brief
+    return NO_SLOWDOWN if section.question == SLOWER else answer.summary
 
 
-def sentence(text: str) -> str:
-    """Make a sentence of a phrase. It may begin with the name of an anomaly or a file, which stays as it is."""
-    is_word = text.partition(" ")[0].isalpha()
-    return (text[0].upper() + text[1:] if is_word else text).removesuffix(".") + "."
+def _main_concern(section: Section) -> str:
+    """Return, in a few words, the most important reason why a section has the result "warning"."""
+    answer = section.answer
+    weaknesses = answer.lacking(Effect.WEAK)
+    if weaknesses:
+        return weaknesses[0].subject
+    for finding in answer.findings:
+        if finding.warns:
+            clauses = re.split(r"[.;] ", _heading_without_symptom(finding))
+            return clauses[0]
+    return answer.warnings[0].subject
 
 
-def _where(finding: Finding) -> str:
-    return f"{finding.places[0].file}:{finding.places[0].first}: " if finding.places else ""
+def skipped_after_failure(decision: Decision) -> str:
+    """Return a sentence that lists what was skipped because the change had failed, or "" if nothing was."""
+    skipped_sections = []
+    asked_systems = set()
+    for section in decision.sections:
+        if skipped.is_after_failure(section.answer):
+            skipped_sections.append(section)
+        elif section.protocol:
+            asked_systems.add(section.protocol)
+
+    # A system that was skipped entirely is named once, in place of all its questions.
+    systems: list[str] = []
+    questions: list[str] = []
+    for section in skipped_sections:
+        system = section.protocol
+        if system and system not in asked_systems:
+            if system not in systems:
+                systems.append(system)
+        elif section.question != CHECKED:
+            suffix = f" ({system})" if system and len(asked_systems) > 1 else ""
+            questions.append(section.statement + suffix)
+
+    parts = []
+    if questions:
+        parts.append(listing(questions, limit=len(questions)))
+    if systems:
+        parts.append(f"all checks of {listing(systems, limit=len(systems))}")
+    if not parts:
+        return ""
+    return f"Skipped after the failure: {'; '.join(parts)}."
+
+
+def sentence(phrase: str) -> str:
+    """Capitalize a phrase and end it with a full stop. A leading name, such as that of a file, keeps its case."""
+    first_word, _, _rest = phrase.partition(" ")
+    if first_word.isalpha():
+        phrase = phrase[0].upper() + phrase[1:]
+    return phrase.removesuffix(".") + "."
+
+
+def _join_sentences(*sentences: str) -> str:
+    """Join the sentences that are not empty."""
+    return " ".join(text for text in sentences if text)
 
 
 def heading(finding: Finding) -> str:
-    """Return a finding in full. That of a failed run begins with what happened."""
-    accepted = f" Accepted because {finding.accepted}" if finding.accepted else ""
-    return f"{_where(finding)}{' '.join(filter(None, (finding.symptom, finding.text)))}{accepted}"
+    """Return a finding's location, symptom and text, and the reason why it is accepted if it is."""
+    text = _location_prefix(finding) + _join_sentences(finding.symptom, finding.text)
+    if finding.accepted:
+        text += f" Accepted because {finding.accepted}"
+    return text
 
 
-def _without_symptom(finding: Finding) -> str:
+def _heading_without_symptom(finding: Finding) -> str:
     return heading(replace(finding, symptom=""))
 
 
-def actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
-    """Yield what the author can do about a finding, each with the command or the line to copy."""
+def _location_prefix(finding: Finding) -> str:
+    """Return "FILE:LINE: " for the first place of a finding, or "" if it has none."""
+    if not finding.places:
+        return ""
+    place = finding.places[0]
+    return f"{place.file}:{place.first}: "
+
+
+def actions(section: Section, finding: Finding) -> Iterator[Action]:
+    """Yield what the author can do about a finding."""
     if finding.run:
-        yield REPLAY, f"splitbrain replay {run_argument(Path(finding.run))}"
-        if (test := Path(finding.run, shrunk.FOLDER, regression.FILE)).is_file():
-            yield CONFIRM, shlex.join(["pytest", str(test)])
-    yield from _accepting(section, finding)
-    for key in (
-        finding.related_keys if finding.percent is None else ()
-    ):  # a slowdown's details have its others
-        yield from _accepting(section, replace(finding, key=key))
+        yield Action(REPLAY, f"splitbrain replay {run_argument(Path(finding.run))}")
+        regression_test = Path(finding.run, shrunk.FOLDER, regression.FILE)
+        if regression_test.is_file():
+            yield Action(CONFIRM, shlex.join(["pytest", str(regression_test)]))
+    yield from _acceptance_action(section, finding)
+    is_slowdown = finding.percent is not None
+    if not is_slowdown:  # The details of a slowdown already have the lines that accept its related keys.
+        for key in finding.related_keys:
+            yield from _acceptance_action(section, replace(finding, key=key))
 
 
-def _accepting(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
+def _acceptance_action(section: Section, finding: Finding) -> Iterator[Action]:
+    """Yield the action that accepts a finding, if there is one."""
     line = acceptance.suggestion(section.protocol, finding)
+    add_line = f"add this line to {acceptance.FILE}"
     if finding.stops and line:
-        intent = "if it is intended"
-        if finding.percent is not None:
+        if finding.percent is None:
+            intent = "if it is intended"
+        else:
             intent = f"to accept this rise of {finding.percent:.0f}% plus a margin"
-        yield f"Fix it, or {intent}, add this line to {acceptance.FILE}", line
-    elif _awaits_acceptance(finding):
-        yield f"If the base has it too, add this line to {acceptance.FILE}", line
-    elif _lacks_sync(finding):
-        yield f"Restore the sync, or if it is not needed, add this line to {acceptance.FILE}", line
+        yield Action(f"Fix it, or {intent}, {add_line}", line)
+    elif _can_be_accepted_as_old(finding):
+        yield Action(f"If the base has it too, {add_line}", line)
+    elif _warns_of_missing_sync(finding):
+        yield Action(f"Restore the sync, or if it is not needed, {add_line}", line)
 
 
-def _awaits_acceptance(finding: Finding) -> bool:
+def _can_be_accepted_as_old(finding: Finding) -> bool:
+    """Return whether the user can still declare that the base has this failure too."""
     return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
 
 
-def _lacks_sync(finding: Finding) -> bool:
+def _warns_of_missing_sync(finding: Finding) -> bool:
+    """Return whether a finding warns that the change no longer syncs a file to disk."""
     return finding.key.startswith(acceptance.OF_A_SYNC) and finding.warns
 
 
 def worst_first(section: Section) -> list[Finding]:
-    return sorted(
-        section.answer.findings,
-        key=lambda one: (not one.stops, not _awaits_acceptance(one), not one.is_undecided, not one.warns),
-    )
+    """Return a section's findings, beginning with those that most need the author's attention."""
+
+    def urgency(finding: Finding) -> tuple[bool, ...]:
+        return finding.stops, _can_be_accepted_as_old(finding), finding.is_undecided, finding.warns
+
+    return sorted(section.answer.findings, key=urgency, reverse=True)

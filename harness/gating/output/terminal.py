@@ -1,6 +1,6 @@
-"""The lines with which a gate ends in a terminal.
+"""Makes the lines that a gate prints in the terminal when it ends.
 
-Each begins with our own text, so that a CI server takes none for a command.
+Each line begins with our own text, so that a CI server cannot mistake a system's output for a command.
 """
 
 from __future__ import annotations
@@ -12,15 +12,22 @@ from textwrap import shorten
 from typing import NamedTuple
 
 from harness.gating.output import summary
-from harness.gating.output.summary import Point
+from harness.gating.output.summary import Action, Point
 from harness.gating.results.decision import Decision, Section
 
 COLUMNS = 100
+"""The terminal is assumed to be this wide. A longer line wraps, and counts as several."""
 FAILURE_LINES_MAX = 13
-"""A gate has printed two lines before these: its versions, and that it has found a failure."""
+"""The summary of a failed or inconclusive gate leaves out further points that would make it longer than this."""
 PASS_LINES_MAX = 7
-"""after the line with the versions, and apart from further reasons for a weak pass, which are never left out"""
+"""The summary of a pass has this many lines for its results and warnings. Points that are always shown are extra."""
 SOURCE_LINES_MAX = 4
+"""The code that a failure is blamed on is cut to this many lines."""
+LABEL_WIDTH = 11
+"""The label of each result is padded to this width."""
+ELLIPSIS = "..."
+INDENT = " " * len("next: ")
+"""A line with this indentation continues the line above it."""
 STYLES = {"passed": "green", "failed": "red", "warning": "yellow", "undecided": "yellow"}
 
 
@@ -30,100 +37,161 @@ class TerminalLine(NamedTuple):
 
 
 def lines(decision: Decision, report: Path) -> list[TerminalLine]:
-    """Return the answers and what to look at, and then the verdict, the report and the next command."""
+    """Return the results and what to look at, followed by the verdict, the report's path and the next command."""
+    if decision.deciding:
+        return _lines_of_failure(decision, report)
+    return _lines_of_pass(decision, report)
+
+
+def _lines_of_pass(decision: Decision, report: Path) -> list[TerminalLine]:
+    """Return the lines of a gate whose answers all pass."""
     points = summary.points(decision)
-    verdict = _plain(f"{decision.headline}. {summary.reason(decision)}")
-    end = [TerminalLine(verdict, f"bold {STYLES[decision.word]}"), TerminalLine(f"report: {report}")]
-    rows = summary.rows(decision)
-    is_plain = len(decision.systems) == 1 and not points
-    answers = [*map(_row, rows)] if is_plain else [*_by_result(decision, rows)]
-    if retry := summary.retry(decision):
-        end.append(TerminalLine(f"next: {_plain(retry)}"))
-    if not decision.deciding:
-        answers += _tolerated(decision)
-        room = PASS_LINES_MAX - _height([*answers, *end])
-        shown = [_labelled("warning", decision, point) for point in points[1:] if point.is_always_shown]
-        warnings = [point for point in points[1:] if not point.is_always_shown]
-        return [*answers, *shown, *_others(decision, warnings, room, "warning"), *end]
-    answers += [TerminalLine(text) for text in [summary.after_failure(decision)] if text]
-    replays = [text for point in points for what, text in _actions(point) if what == summary.REPLAY]
-    end += [TerminalLine(f"next: {command}") for command in replays[:1]]
-    end += _acceptances(points[0], "next:")
-    main = [*_evidence(points[0])]
-    room = FAILURE_LINES_MAX - _height([*answers, *main, *end])
-    return [*answers, *_others(decision, points[1:], room, "also"), *main, *end]
+    results = _result_lines(decision, points) + _tolerated_lines(decision)
+    ending = _verdict_lines(decision, report)
+    room = PASS_LINES_MAX - _height(results + ending)
+    further_points = points[1:]  # The verdict's line has the first point.
+    essential = [_point_line("warning", decision, point) for point in further_points if point.is_always_shown]
+    optional_points = [point for point in further_points if not point.is_always_shown]
+    optional = _points_that_fit("warning", decision, optional_points, room)
+    return [*results, *essential, *optional, *ending]
 
 
-def _plain(text: str) -> str:
-    return " ".join(text.split())
+def _lines_of_failure(decision: Decision, report: Path) -> list[TerminalLine]:
+    """Return the lines of a gate with a failed or inconclusive answer."""
+    points = summary.points(decision)
+    main_point, *further_points = points
+    results = _result_lines(decision, points)
+    skipped = summary.skipped_after_failure(decision)
+    if skipped:
+        results.append(TerminalLine(skipped))
+    evidence = list(_evidence_lines(main_point))
+    ending = _verdict_lines(decision, report)
+    replays = [
+        action.text for point in points for action in _actions(point) if action.label == summary.REPLAY
+    ]
+    if replays:
+        ending.append(TerminalLine(f"next: {replays[0]}"))
+    ending += _acceptance_lines(main_point, prefix="next: ")
+    room = FAILURE_LINES_MAX - _height(results + evidence + ending)
+    further = _points_that_fit("also", decision, further_points, room)
+    return [*results, *further, *evidence, *ending]
 
 
-def _height(some: Iterable[TerminalLine]) -> int:
-    return sum(math.ceil(len(line.text) / COLUMNS) for line in some)
+def _verdict_lines(decision: Decision, report: Path) -> list[TerminalLine]:
+    """Return the verdict with its main reason, the report's path, and the command for a retry if one may help."""
+    verdict = _single_line(f"{decision.headline}. {summary.reason(decision)}")
+    ending = [TerminalLine(verdict, f"bold {STYLES[decision.word]}"), TerminalLine(f"report: {report}")]
+    retry = summary.retry_command(decision)
+    if retry:
+        ending.append(TerminalLine(f"next: {_single_line(retry)}"))
+    return ending
 
 
-def _row(section: Section) -> TerminalLine:
-    text = f"{section.statement:<11} {section.word}  {_plain(summary.statement(section))}"
+def _result_lines(decision: Decision, points: Sequence[Point]) -> list[TerminalLine]:
+    """Return a line for each question if one system has passed cleanly, and else a line for each system."""
+    sections = summary.rows(decision)
+    if len(decision.systems) == 1 and not points:
+        return [_question_line(section) for section in sections]
+    return list(_system_lines(decision, sections))
+
+
+def _question_line(section: Section) -> TerminalLine:
+    evidence = _single_line(summary.row_evidence(section))
+    text = f"{section.statement:<{LABEL_WIDTH}} {section.word}  {evidence}"
     return TerminalLine(text, STYLES.get(section.word))
 
 
-def _by_result(decision: Decision, rows: Sequence[Section]) -> Iterator[TerminalLine]:
-    """Yield a line with the results of each system. Systems whose results agree share one."""
-    results: dict[str, list[str]] = {}
-    for section in rows:
+def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[TerminalLine]:
+    """Yield a line with all results of each system. Systems with the same results share a line."""
+    results_by_system: dict[str, list[str]] = {}
+    for section in sections:
         system = section.protocol if len(decision.systems) > 1 else ""
-        results.setdefault(system, []).append(f"{section.statement}: {section.word}.")
-    systems: dict[str, list[str]] = {}
-    for system, parts in results.items():
-        systems.setdefault(" ".join(parts), []).append(system)
-    for text, names in systems.items():
-        yield TerminalLine(_plain(f"{text} ({', '.join(names)})") if any(names) else text)
+        results_by_system.setdefault(system, []).append(f"{section.statement}: {section.word}.")
+    systems_by_text: dict[str, list[str]] = {}
+    for system, results in results_by_system.items():
+        systems_by_text.setdefault(" ".join(results), []).append(system)
+    for text, systems in systems_by_text.items():
+        if systems == [""]:  # The gate has only one system, or the results are about all of them.
+            yield TerminalLine(text)
+        else:
+            yield TerminalLine(_single_line(f"{text} ({', '.join(systems)})"))
 
 
-def _tolerated(decision: Decision) -> list[TerminalLine]:
+def _tolerated_lines(decision: Decision) -> list[TerminalLine]:
+    """Return one line on what the runs tolerated, or no line if a reviewer need not know of anything."""
     tolerated = "; ".join(summary.tolerated(decision))
-    return (
-        [TerminalLine(shorten(tolerated, COLUMNS, placeholder=" ... (see the report)"))] if tolerated else []
-    )
+    if not tolerated:
+        return []
+    return [TerminalLine(shorten(tolerated, COLUMNS, placeholder=" ... (see the report)"))]
 
 
-def _actions(point: Point) -> list[tuple[str, str]]:
-    return list(summary.actions(point.section, point.finding)) if point.finding else []
-
-
-def _acceptances(point: Point, prefix: str) -> Iterator[TerminalLine]:
-    for what, text in _actions(point):
-        if what not in (summary.REPLAY, summary.CONFIRM):
-            yield TerminalLine(f"{prefix} {what[0].lower()}{what[1:]}: {_plain(text)}")
-    if point.finding and point.finding.related_keys and point.finding.percent is not None:
-        yield TerminalLine("      The report has a further line for each of the other costs.")
-
-
-def _evidence(point: Point) -> Iterator[TerminalLine]:
-    """Yield why the change is blamed, and the harmful lines."""
-    if point.finding is None:
+def _evidence_lines(point: Point) -> Iterator[TerminalLine]:
+    """Yield why the change is blamed, and the harmful lines of code."""
+    finding = point.finding
+    if finding is None:
         return
-    if point.finding.proof:
-        yield TerminalLine(_plain(point.finding.proof))
-    source = point.finding.source.splitlines()
-    if len(source) > SOURCE_LINES_MAX:
-        source = [*source[: SOURCE_LINES_MAX - 1], "  ..."]
-    yield from (
-        TerminalLine(line if len(line) <= COLUMNS else f"{line[: COLUMNS - 3]}...") for line in source
-    )
+    if finding.proof:
+        yield TerminalLine(_single_line(finding.proof))
+    source_lines = finding.source.splitlines()
+    if len(source_lines) > SOURCE_LINES_MAX:
+        source_lines = [*source_lines[: SOURCE_LINES_MAX - 1], f"  {ELLIPSIS}"]
+    for line in source_lines:
+        yield TerminalLine(_cut_to_width(line))
 
 
-def _labelled(label: str, decision: Decision, point: Point) -> TerminalLine:
-    return TerminalLine(_plain(f"{label}: {summary.named(decision, point)}"))
-
-
-def _others(decision: Decision, points: Sequence[Point], room: int, label: str) -> Iterator[TerminalLine]:
-    """Yield as many further points as fit, and count the rest."""
-    for done, point in enumerate(points):
-        own = [_labelled(label, decision, point), *_acceptances(point, "     ")]
-        room -= _height(own)
-        is_last = done == len(points) - 1
-        if room < (0 if is_last else 1):
-            yield TerminalLine(f"{label}: {len(points) - done} more in the report")
+def _points_that_fit(
+    label: str, decision: Decision, points: Sequence[Point], room: int
+) -> Iterator[TerminalLine]:
+    """Yield the lines of as many points as fit into ``room`` lines, and then a line that counts the rest."""
+    for index, point in enumerate(points):
+        point_lines = [_point_line(label, decision, point), *_acceptance_lines(point, prefix=INDENT)]
+        room -= _height(point_lines)
+        unshown_count = len(points) - index
+        # If more points follow this one, a line must stay free for their count.
+        reserved = 1 if unshown_count > 1 else 0
+        if room < reserved:
+            yield TerminalLine(f"{label}: {unshown_count} more in the report")
             return
-        yield from own
+        yield from point_lines
+
+
+def _point_line(label: str, decision: Decision, point: Point) -> TerminalLine:
+    return TerminalLine(_single_line(f"{label}: {summary.point_text(decision, point)}"))
+
+
+def _acceptance_lines(point: Point, prefix: str) -> Iterator[TerminalLine]:
+    """Yield the instructions for accepting a point's finding."""
+    finding = point.finding
+    if finding is None:
+        return
+    for action in _actions(point):
+        if action.label not in (summary.REPLAY, summary.CONFIRM):
+            yield TerminalLine(f"{prefix}{_uncapitalized(action.label)}: {_single_line(action.text)}")
+    is_slowdown = finding.percent is not None
+    if is_slowdown and finding.related_keys:
+        yield TerminalLine(f"{INDENT}The report has a further line for each of the other costs.")
+
+
+def _actions(point: Point) -> list[Action]:
+    if point.finding is None:
+        return []
+    return list(summary.actions(point.section, point.finding))
+
+
+def _height(terminal_lines: Iterable[TerminalLine]) -> int:
+    """Return how many rows of the terminal these lines fill when they wrap."""
+    return sum(math.ceil(len(line.text) / COLUMNS) for line in terminal_lines)
+
+
+def _single_line(text: str) -> str:
+    return " ".join(text.split())
+
+
+def _uncapitalized(text: str) -> str:
+    return text[0].lower() + text[1:]
+
+
+def _cut_to_width(line: str) -> str:
+    if len(line) <= COLUMNS:
+        return line
+    return line[: COLUMNS - len(ELLIPSIS)] + ELLIPSIS

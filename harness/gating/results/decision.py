@@ -12,15 +12,15 @@ from harness.gating.answers import Answer
 from harness.gating.results.diff import FileDiff
 from harness.limitations import WEAKLY, Kind, Limitation
 
+# These are the gate's questions. Their text identifies an answer in gate.json and in JUnit XML.
 CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
 DEPLOYABLE = "Can it be deployed?"
 SLOWER = "Did it get slower?"
 NOTICED = "Could the gate have noticed a mistake here?"
 TESTED = "Was the change tested?"
-"""real systems and stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
-ANNOTATIONS_MAX = 5
-"""how many lines the warnings of ``NOTICED`` mark in a pull request"""
+"""Real systems, and gates that release 0.6.0 stored, have this question in place of ``NOTICED``."""
+
 STATEMENTS = {
     CORRECT: "Correct",
     CHECKED: "Checks intact",
@@ -29,22 +29,30 @@ STATEMENTS = {
     NOTICED: "Exercised",
     TESTED: "Exercised",
 }
-"""People read these. The questions name the answers in ``gate.json`` and in JUnit XML."""
+"""Reports label each question with a short statement, which is true if the answer passes."""
 DIRECTORIES = {CORRECT: "correct", CHECKED: "hold", DEPLOYABLE: "deployed", SLOWER: "slower"}
-"""where the questions about a protocol keep their runs"""
+"""Each question about a protocol stores its runs in a directory with this name."""
+ANNOTATIONS_MAX = 5
+"""Warnings about code that was not exercised mark at most this many places in a pull request."""
+SHORT_HASH_LENGTH = 10
+"""A commit's hash is abbreviated to this many characters."""
+
 Word = Literal["passed", "warning", "accepted", "not checked", "not measured", "undecided", "failed"]
+"""Reports show the result of an answer, or of the whole gate, as one of these words."""
 
 
 class Section(msgspec.Struct):
-    """One question about one protocol. ``protocol`` is empty if it is about all of them."""
+    """One question about one system, with its answer."""
 
     protocol: str
+    """This is the name of the protocol or real system. It is empty if the question is about all protocols."""
     question: str
     answer: Answer
     seconds: float = 0.0
 
     @property
     def statement(self) -> str:
+        """The question's label in reports, such as "No slower"."""
         return STATEMENTS[self.question]
 
     @property
@@ -53,108 +61,144 @@ class Section(msgspec.Struct):
 
     @property
     def warns(self) -> bool:
-        answer = self.answer
-        return bool(answer.weak or answer.warnings or any(finding.warns for finding in answer.findings))
+        """Whether the answer has something that a reviewer should check."""
+        if self.answer.weak or self.answer.warnings:
+            return True
+        return any(finding.warns for finding in self.answer.findings)
 
     @property
     def word(self) -> Word:
-        """The result of checking the statement."""
+        """The answer's result, as reports show it."""
         answer = self.answer
-        if answer.verdict != "valid":
-            return "failed" if answer.verdict == "invalid" else "undecided"
-        if answer.skipped and any(one.kind is Kind.LINES_UNMEASURED for one in answer.limitations):
+        if answer.verdict == "invalid":
+            return "failed"
+        if answer.verdict == "unknown":
+            return "undecided"
+        limitation_kinds = {limitation.kind for limitation in answer.limitations}
+        if answer.skipped and Kind.LINES_UNMEASURED in limitation_kinds:
             return "not measured"
         if self.warns:
             return "warning"
         if answer.skipped:
             return "not checked"
-        return "accepted" if any(finding.accepted for finding in answer.findings) else "passed"
+        if any(finding.accepted for finding in answer.findings):
+            return "accepted"
+        return "passed"
 
 
 def agree_on_budget(sections: Sequence[Section]) -> None:
-    """Raise each estimate of the needed minutes to the largest, because one flag sets the budget of them all."""
-    needed = max((one.minutes or 0 for section in sections for one in section.answer.limitations), default=0)
+    """Make all limitations that recommend a value for ``--minutes`` recommend the largest of those values.
+
+    The one flag sets the budget of all questions, so a smaller value would not be enough.
+    """
+    limitations = [limitation for section in sections for limitation in section.answer.limitations]
+    largest = max((limitation.minutes for limitation in limitations if limitation.minutes), default=0)
     for section in sections:
         section.answer.limitations = [
-            msgspec.structs.replace(one, minutes=needed) if one.minutes else one
-            for one in section.answer.limitations
+            msgspec.structs.replace(limitation, minutes=largest) if limitation.minutes else limitation
+            for limitation in section.answer.limitations
         ]
 
 
 class Decision(msgspec.Struct, kw_only=True):
-    """Whether a change can be merged. Without ``sections``, the change affects no protocol."""
+    """Whether a change can be merged, and why. The field names are keys of ``gate.json``."""
 
     format: Literal[1] = 1
     ref: str
-    """the base as the user named it"""
+    """This is the base as the user named it."""
     base: str
-    """the commit at which the working tree's history left that of ``ref``; empty for a directory or an image"""
+    """This is the merge base of ``ref`` and ``head``. It is empty if ``ref`` is a directory or an image."""
     head: str
+    """This commit is checked out in the working tree. It is empty if ``base`` is."""
     is_dirty: bool
-    """whether the working tree differs from ``head``"""
+    """This is true if the working tree has uncommitted changes."""
     command: str
-    """repeats the gate with the same seed"""
+    """This command repeats the gate with the same seed."""
     sections: list[Section] = []
+    """There are no sections if the change affects no system."""
     skipped: list[str] = []
-    """the changed files, if they are the reason why no real system was run"""
+    """If no real system was run because the changed files cannot affect one, these are the files."""
     is_strict: bool = False
-    """whether a weak pass is inconclusive"""
+    """With ``--strict``, a weak pass is inconclusive."""
     minutes: float = 10.0
-    """the longest budget of a system"""
+    """This is the longest time budget that any of the systems had."""
     diff: list[FileDiff] = []
-    """the changed files, if the base is a commit"""
+    """The report shows these changed files. There are none unless the base is a commit."""
 
     @property
     def verdict(self) -> Verdict:
-        return "unknown" if self.is_strict and self.weaknesses else self._of_answers
+        if self.is_strict and self.weaknesses:
+            return "unknown"
+        return self._worst_verdict
 
     @property
-    def _of_answers(self) -> Verdict:
+    def _worst_verdict(self) -> Verdict:
+        """The worst verdict of any answer."""
         verdicts = {section.answer.verdict for section in self.sections}
-        return "invalid" if "invalid" in verdicts else "unknown" if "unknown" in verdicts else "valid"
+        if "invalid" in verdicts:
+            return "invalid"
+        if "unknown" in verdicts:
+            return "unknown"
+        return "valid"
 
     @property
     def deciding(self) -> list[Section]:
-        """The answers that keep the change from being merged: those that failed, or else those that are open."""
-        return [one for one in self.sections if one.answer.verdict == self._of_answers != "valid"]
+        """The sections that block the merge: the failed ones, or the inconclusive ones if none has failed."""
+        worst = self._worst_verdict
+        if worst == "valid":
+            return []
+        return [section for section in self.sections if section.answer.verdict == worst]
 
     @property
     def weaknesses(self) -> list[str]:
-        """Why a pass says little."""
-        if self._of_answers != "valid":
+        """The distinct reasons why the pass is weak. There are none unless every answer passes."""
+        if self._worst_verdict != "valid":
             return []
-        return list(dict.fromkeys(reason for section in self.sections for reason in section.answer.weak))
+        reasons = [reason for section in self.sections for reason in section.answer.weak]
+        return list(dict.fromkeys(reasons))
 
     @property
     def limitations(self) -> list[Limitation]:
-        return [one for section in self.sections for one in section.answer.limitations]
+        return [limitation for section in self.sections for limitation in section.answer.limitations]
 
     @property
     def systems(self) -> set[str]:
-        return {section.protocol for section in self.sections} - {""}
+        """The names of the protocols and real systems that have a section."""
+        return {section.protocol for section in self.sections if section.protocol}
 
     @property
     def word(self) -> Word:
-        if self.verdict != "valid":
-            return "failed" if self.verdict == "invalid" else "undecided"
-        return "warning" if any(section.warns for section in self.sections) else "passed"
+        """The gate's result, as reports show it."""
+        if self.verdict == "invalid":
+            return "failed"
+        if self.verdict == "unknown":
+            return "undecided"
+        if any(section.warns for section in self.sections):
+            return "warning"
+        return "passed"
 
     @property
     def headline(self) -> str:
-        if self.weaknesses and self.is_strict:
+        if self.is_strict and self.weaknesses:
             return "Inconclusive: --strict rejects a weak pass"
-        how = WEAKLY if self.weaknesses else " with a warning"
-        return {
+        qualifier = WEAKLY if self.weaknesses else " with a warning"
+        headlines = {
             "passed": "Passed",
-            "warning": f"Passed{how}: review before you merge",
+            "warning": f"Passed{qualifier}: review before you merge",
             "undecided": "Inconclusive: do not merge yet",
             "failed": "Failed: do not merge",
-        }[self.word]
+        }
+        return headlines[self.word]
 
     @property
     def versions(self) -> str:
+        """A sentence that names the two versions that were compared."""
         if not self.base:
             return f"The working tree, compared with {self.ref}."
-        dirty = " with uncommitted changes" if self.is_dirty else ""
-        named = "" if self.base.startswith(self.ref) else f" ({self.ref})"
-        return f"Commit {self.head[:10]}{dirty}, compared with {self.base[:10]}{named}."
+        head = self.head[:SHORT_HASH_LENGTH]
+        if self.is_dirty:
+            head += " with uncommitted changes"
+        base = self.base[:SHORT_HASH_LENGTH]
+        if not self.base.startswith(self.ref):  # The user gave a name, such as a branch, and not the hash.
+            base += f" ({self.ref})"
+        return f"Commit {head}, compared with {base}."

@@ -1,4 +1,4 @@
-"""Makes a finding of a failed run, in the words of the run's own summary."""
+"""Turns a failed run into a finding, with the same wording as the run's own summary."""
 
 from __future__ import annotations
 
@@ -20,78 +20,129 @@ from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 
 SYMPTOM_MAX = 220
-QUOTING_MAX = 600
-"""the limit for a real system's symptom, which may quote a node's error"""
+"""The symptom of a simulated failure is cut to this many characters."""
+QUOTING_SYMPTOM_MAX = 600
+"""A symptom that may quote an error, such as that of a real node, is cut to this many characters."""
 SUBJECT = "{subject}"
-"""stands for a few words about the failure in the text of a finding, such as ``stale read``"""
+"""In the text of a finding, this placeholder is replaced by a few words for the failure, such as "stale read"."""
+FINAL_PARENTHESES = re.compile(r" \([^)]*\)?\.$")
+"""This matches the parentheses at the end of a sentence, where a headline has its long data."""
 
 
-def described(signature: str) -> str:
-    """Return words for ``checker:anomaly``, if no run can be read."""
-    return (
-        declared.of_signature(signature).meaning
-        or signature.replace(":", " ").replace("-", " ")
-        or "a run failed"
-    )
+def describe_anomaly(signature: str) -> str:
+    """Return a few words for a ``checker:anomaly`` signature, without reading a run."""
+    meaning = declared.of_signature(signature).meaning
+    if meaning:
+        return meaning
+    if not signature:
+        return "a run failed"
+    return signature.replace(":", " ").replace("-", " ")
 
 
 def finding_of_run(run: Path, signature: str, text: str, why: str = "") -> Finding:
-    """Describe the failure of a stored run that includes ``signature``. ``why`` is for a run without one."""
-    finding = Finding(text=text, anomalies=[signature] if signature else [], run=str(run))
-    diagnosis = _diagnosis(run, signature)
+    """Return a finding for the failure in a stored run that has the anomaly ``signature``.
+
+    ``text`` becomes the finding's text, and may contain ``SUBJECT``. If the run cannot be diagnosed, ``why``
+    becomes the symptom.
+    """
+    anomalies = [signature] if signature else []
+    finding = Finding(text=text, anomalies=anomalies, run=str(run))
+    diagnosis = _diagnose(run, signature)
     if diagnosis is None:
-        finding.text = text.replace(SUBJECT, described(signature))
-        finding.symptom = prose.sentence(
-            prose.cut(Redactor([run]).text(why or described(signature)), QUOTING_MAX)
-        )
+        description = describe_anomaly(signature)
+        symptom = Redactor([run]).text(why or description)
+        finding.text = text.replace(SUBJECT, description)
+        finding.symptom = prose.sentence(prose.cut(symptom, QUOTING_SYMPTOM_MAX))
         return finding
-    case, found, told = diagnosis
-    safe = Redactor([run], public=case.nodes).text if case.is_real else str
-    rows = {"Effect": told.effect, "Log": told.logged or told.error, "Guarantee": told.promise}
-    finding.text = text.replace(SUBJECT, safe(told.subject))
-    finding.symptom = _shortened(safe(told.title), QUOTING_MAX if case.is_real else SYMPTOM_MAX)
-    finding.events = [safe(f"{told.when(one)}: {one.text}".removeprefix(": ")) for one in told.events]
-    finding.details = [safe(f"{label}: {row}") for label, row in rows.items() if row]
-    finding.details += [] if finding.symptom == safe(told.title) else [safe(told.title)]
-    finding.cause = _cause(case, found)
+
+    case, analysis, summary = diagnosis
+    # Only the output of a real system can contain secrets.
+    redact = Redactor([run], public=case.nodes).text if case.is_real else str
+    title = redact(summary.title)
+    finding.text = text.replace(SUBJECT, redact(summary.subject))
+    finding.symptom = _shorten_title(title, QUOTING_SYMPTOM_MAX if case.is_real else SYMPTOM_MAX)
+    finding.events = [redact(line) for line in _event_lines(summary)]
+    finding.details = [redact(line) for line in _detail_lines(summary)]
+    if finding.symptom != title:
+        finding.details.append(title)
+    finding.cause = _cause_id(case, analysis)
     return finding
 
 
-def _shortened(title: str, limit: int) -> str:
-    if len(title) > limit:  # long data is in parentheses at the end
-        title = re.sub(r" \([^)]*\)?\.$", ".", title)
-    return prose.cut(title, limit)
+def _event_lines(summary: Headline) -> list[str]:
+    """Return a line for each event of a run's summary. It begins with the event's time, if that is known."""
+    lines = []
+    for event in summary.events:
+        when = summary.when(event)
+        lines.append(f"{when}: {event.text}" if when else event.text)
+    return lines
 
 
-def _cause(case: Case, found: Findings) -> str:
-    """Return a word for the node's error; or else for this failure of this run."""
-    worst = found.incidents[0]
-    if found.exit is not None and worst.is_of_service and found.exit.error:
-        return checksum(found.exit.error)
-    if worst.is_outage and worst.facts.error and not is_timeout(worst.facts.error) and found.exit is None:
-        return checksum(worst.facts.error)
+def _detail_lines(summary: Headline) -> list[str]:
+    details = {
+        "Effect": summary.effect,
+        "Log": summary.logged or summary.error,
+        "Guarantee": summary.promise,
+    }
+    return [f"{label}: {text}" for label, text in details.items() if text]
+
+
+def _shorten_title(title: str, length_max: int) -> str:
+    """Shorten a title that is too long: first drop its final parentheses, then cut it."""
+    if len(title) > length_max:
+        title = FINAL_PARENTHESES.sub(".", title)
+    return prose.cut(title, length_max)
+
+
+def _cause_id(case: Case, analysis: Findings) -> str:
+    """Return a value for ``Finding.cause``.
+
+    If an error message explains the failure, all runs with that message share the value. Otherwise the value
+    identifies this failure of this run.
+    """
+    worst = analysis.incidents[0]
+    node_exit = analysis.exit
+    if node_exit is not None and node_exit.error and worst.is_of_service:
+        return checksum(node_exit.error)
+    client_error = worst.facts.error
+    if node_exit is None and worst.is_outage and client_error and not is_timeout(client_error):
+        return checksum(client_error)
     return f"{case.directory}:{worst.checker}:{worst.type}"
 
 
-def _diagnosis(run: Path, signature: str) -> tuple[Case, Findings, Headline] | None:
+def _diagnose(run: Path, signature: str) -> tuple[Case, Findings, Headline] | None:
+    """Analyze and summarize a stored run. Return None if it cannot be read, or shows no failure."""
     with suppress(UsageError, OSError, msgspec.MsgspecError):
-        case = of_run(run_reader.read(run))
-        own = _second_failure(case, signature)
-        case, found = (None if own else of_smallest(case)) or (own or case, findings(own or case, []))
-        if told := headline(case, found):
-            return case, found, told
+        case, analysis = _analyze(of_run(run_reader.read(run)), signature)
+        summary = headline(case, analysis)
+        if summary:
+            return case, analysis, summary
     return None
 
 
-def _second_failure(case: Case, signature: str) -> Case | None:
-    """If ``signature`` belongs to another failure than the run's worst, return the case with only that one."""
-    second = next((one for one in identities(case.results)[1:] if signature in one.signs), None)
-    if second is None:
+def _analyze(case: Case, signature: str) -> tuple[Case, Findings]:
+    """Return the case that best shows the anomaly ``signature``, with its analysis.
+
+    A run is minimized for its worst failure, so the minimized run is used only for that failure.
+    """
+    secondary = _secondary_failure(case, signature)
+    if secondary is not None:
+        return secondary, findings(secondary, [])
+    minimized = of_smallest(case)
+    if minimized is not None:
+        return minimized
+    return case, findings(case, [])
+
+
+def _secondary_failure(case: Case, signature: str) -> Case | None:
+    """If ``signature`` belongs to a failure other than the run's worst, return the case with only that failure."""
+    secondary_failures = identities(case.results)[1:]
+    matching = [failure for failure in secondary_failures if signature in failure.signs]
+    if not matching:
         return None
-    results = [
-        msgspec.structs.replace(
-            one, anomalies=[a for a in one.anomalies if f"{one.checker}:{a.type}" in second.signs]
-        )
-        for one in case.results
-    ]
+    signatures = matching[0].signs
+    results = []
+    for result in case.results:
+        kept = [anomaly for anomaly in result.anomalies if f"{result.checker}:{anomaly.type}" in signatures]
+        results.append(msgspec.structs.replace(result, anomalies=kept))
     return msgspec.structs.replace(case, results=results)

@@ -1,4 +1,4 @@
-"""The least work on which a pass may rest, and the extra time in which a hunt may reach it."""
+"""The minimum number of runs that a pass needs, and the extra time that a hunt gets to reach it."""
 
 from __future__ import annotations
 
@@ -8,61 +8,87 @@ from dataclasses import dataclass
 from harness.hunting.scheduling.scheduler import Scheduler
 from harness.limitations import MORE_TIME, Kind, Limitation
 
-PROTOCOL_RUNS, FAULT_RUNS = 300, 1
-"""the defaults of ``--min-runs`` for a protocol, and of ``--min-fault-runs``"""
+PROTOCOL_RUNS = 300
+"""This is the default of ``--min-runs`` for a protocol."""
+FAULT_RUNS = 1
+"""This is the default of ``--min-fault-runs``."""
 MINUTES_MAX = 10_000
-"""the largest value of ``--minutes``"""
-EXTRA_SHARE, EXTRA_MIN_S = 0.5, 300.0
-"""by how much the gate may exceed its budget in order to decide"""
+"""This is the largest value that ``--minutes`` accepts."""
+EXTRA_SHARE = 0.5
+"""To reach a decision, the gate may exceed its time budget by this share."""
+EXTRA_MIN_S = 300.0
+"""However short its time budget is, the gate may exceed it by this many seconds."""
 HUNT_SHARE_MIN = 0.3
-"""the hunt gets at least this share of any budget"""
+"""The hunt gets at least this share of any time budget."""
 FIRST_TURN_SHARE = 0.25
-"""the share of the budget for which the hunt runs before another question can end the gate"""
+"""The hunt runs for this share of the time budget before another question can end the gate."""
+BUDGET_GROWTH_MIN = 1.5
+"""A recommended time budget is at least this many times the budget that was too short."""
 
 
 @dataclass(frozen=True)
-class Floor:
-    """The work that one system's hunt must do."""
+class MinimumWork:
+    """The work that the hunt on one system must do before it can pass, and the time budget of that system.
+
+    If a hunt misses a required minimum, the gate is inconclusive. If it misses another minimum, the pass is weak.
+    A minimum is required unless it is a default and the user has shortened the budget.
+    """
 
     runs: int = 0
-    """valid runs"""
+    """A pass needs this many valid runs."""
     fault_runs: int = 0
-    """on real clusters, runs with each fault type that applies"""
+    """On real clusters, a pass needs this many runs with each fault type that applies."""
     budget_s: float = 0.0
+    """All questions about the system share this many seconds."""
     requires_runs: bool = False
+    """This is true if ``runs`` is a required minimum."""
     requires_fault_runs: bool = False
-    """Whether less is inconclusive. Less only makes a pass weak if a default meets a shortened budget."""
+    """This is true if ``fault_runs`` is a required minimum."""
     hunt_share: float = HUNT_SHARE_MIN
-    """the least share of the budget that the hunt gets"""
+    """The hunt gets at least this share of the budget."""
 
     @property
     def extra_s(self) -> float:
+        """The seconds by which the gate may exceed the budget."""
         return max(EXTRA_SHARE * self.budget_s, EXTRA_MIN_S)
 
-    def shortfall(self, what: str, share: float, hunted_s: float, *, is_required: bool = True) -> Limitation:
-        """Return the limitation of a hunt that has done only this ``share`` of its work. ``what`` is lacking."""
-        needed_s = max(hunted_s / share / self.hunt_share if share else 0.0, 1.5 * self.budget_s)
-        kind = Kind.TOO_FEW_RUNS if is_required else Kind.BELOW_FLOOR
-        return Limitation(kind, what, MORE_TIME, minutes=min(math.ceil(needed_s / 60), MINUTES_MAX))
+    def shortfall(
+        self, subject: str, share_done: float, hunted_s: float, *, is_required: bool = True
+    ) -> Limitation:
+        """Return the limitation of a hunt that did only ``share_done`` of its minimum work in ``hunted_s`` seconds.
 
-    def lack_of_runs(self, valid: int, hunted_s: float) -> list[Limitation]:
-        """Return the limitation of a hunt with so many ``valid`` runs, if these are too few."""
-        if valid >= self.runs:
+        ``subject`` says what is missing. The limitation recommends a budget in which the hunt would do all of it.
+        """
+        budget_needed_s = BUDGET_GROWTH_MIN * self.budget_s
+        if share_done > 0:
+            hunt_needed_s = hunted_s / share_done
+            budget_needed_s = max(budget_needed_s, hunt_needed_s / self.hunt_share)
+        minutes = min(math.ceil(budget_needed_s / 60), MINUTES_MAX)
+        kind = Kind.TOO_FEW_RUNS if is_required else Kind.BELOW_FLOOR
+        return Limitation(kind, subject, MORE_TIME, minutes=minutes)
+
+    def lack_of_runs(self, valid_runs: int, hunted_s: float) -> list[Limitation]:
+        """Return one limitation if a hunt made too few valid runs, and none otherwise."""
+        if valid_runs >= self.runs:
             return []
-        what = f"the search made only {valid} of the required {self.runs} valid runs"
-        return [self.shortfall(what, valid / self.runs, hunted_s, is_required=self.requires_runs)]
+        subject = f"the search made only {valid_runs} of the required {self.runs} valid runs"
+        return [self.shortfall(subject, valid_runs / self.runs, hunted_s, is_required=self.requires_runs)]
 
 
 @dataclass
 class ExtraTime:
-    """Extends a hunt for as long as it lacks some work."""
+    """Postpones the deadline of a hunt that has not done its minimum work."""
 
     scheduler: Scheduler
     granted_s: float = 0.0
+    """The deadline is currently postponed by this many seconds."""
 
     def adjust(self, extra_s: float, next_run_s: float) -> None:
-        """Grant ``extra_s`` once the next run may not fit into the hunt's own time. Zero takes it back."""
-        is_ending = self.scheduler.within_s() - self.granted_s < next_run_s
-        wanted_s = extra_s if is_ending else 0.0
-        self.scheduler.extend(wanted_s - self.granted_s)
-        self.granted_s = wanted_s
+        """Postpone the original deadline by ``extra_s`` if a run of ``next_run_s`` would not end before it.
+
+        Each call replaces the previous extension, so an ``extra_s`` of zero restores the original deadline.
+        """
+        regular_time_left_s = self.scheduler.within_s() - self.granted_s
+        extension_s = extra_s if regular_time_left_s < next_run_s else 0.0
+        self.scheduler.extend(extension_s - self.granted_s)
+        self.granted_s = extension_s

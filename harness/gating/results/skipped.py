@@ -1,4 +1,4 @@
-"""Says what the gate could not ask or measure, so that every question keeps its row."""
+"""The answers to questions that the gate skipped, and the remarks on what an answer could not check."""
 
 from __future__ import annotations
 
@@ -13,77 +13,88 @@ ALREADY_FAILED = "The change had already failed."
 
 
 def without_base() -> Answer:
-    """Return the answer to a comparison of a protocol that the base lacks."""
+    """Return the answer to a comparison that was skipped because the base lacks the protocol."""
     summary = "The base has no such protocol to compare it with."
     subject = "the base lacks the protocol, so nothing was compared"
-    lack = Limitation(Kind.NOT_COMPARED, subject, "if it has moved, merge the move separately")
-    return Answer(summary=summary, skipped=True, limitations=[lack])
+    limitation = Limitation(Kind.NOT_COMPARED, subject, "if it has moved, merge the move separately")
+    return Answer(summary=summary, skipped=True, limitations=[limitation])
 
 
 def base_fails() -> Answer:
-    """Return the answer to a comparison with a base that fails without faults."""
+    """Return the answer to a comparison that was skipped because the base fails without faults."""
     summary = "The base fails without faults, so the change was not compared with it."
     remedy = "unless this change repairs it, check flags such as --nodes"
-    lack = Limitation(Kind.NOT_COMPARED, "the base fails without faults", remedy)
-    return Answer(summary=summary, skipped=True, limitations=[lack])
+    limitation = Limitation(Kind.NOT_COMPARED, "the base fails without faults", remedy)
+    return Answer(summary=summary, skipped=True, limitations=[limitation])
 
 
 def not_simulated() -> Answer:
-    """Return the answer to a question that needs simulated runs of the changed code, if there can be none."""
+    """Return the answer to a question that was skipped because no simulation runs the changed code."""
     return Answer(summary="Only real nodes run the changed code, so no simulation can test it.", skipped=True)
 
 
 def after_failure() -> Answer:
-    """Return the answer to a question that could no longer change the decision."""
+    """Return the answer to a question that was skipped because the change had already failed."""
     return Answer(summary=ALREADY_FAILED, skipped=True)
 
 
 def is_after_failure(answer: Answer) -> bool:
-    return answer.summary == ALREADY_FAILED and not (answer.findings or answer.limitations)
+    """Return whether an answer says nothing except that the change had already failed."""
+    return answer.summary == ALREADY_FAILED and not answer.findings and not answer.limitations
 
 
 def add_early_end(answer: Answer) -> None:
-    """Say that a hunt has had only its first turn."""
+    """Add to a hunt's answer that the hunt was not resumed, because another question had failed."""
     text = " The search for failures ended early, because the change failed for another reason."
     answer.summary += text
     answer.brief += text
 
 
 def add_no_invariants(answer: Answer) -> None:
-    """Say that a hunt could not notice a mistake that stays inside the nodes."""
+    """Add to a hunt's answer that it could find only the mistakes that clients see."""
     text = " Without invariants, only harm to clients was checked."
     answer.summary += text
     answer.brief += text
 
 
 def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
-    """Add a warning for each of these edits to code that only real nodes run."""
+    """Add a warning for each of these edits to code that only real nodes run, and make the pass weak."""
     for edit in dict.fromkeys(edits):
-        text = f"The change to {edit.function or 'this file'} was not tested under faults: only real nodes run it."
-        places = [SourceRange(edit.file, *span) for span in edit.statements[:1] or [(1, 1)]]
-        answer.findings.append(Finding(text=text, level="warning", places=places))
+        name = edit.function or "this file"
+        text = f"The change to {name} was not tested under faults: only real nodes run it."
+        answer.findings.append(Finding(text=text, level="warning", places=[_first_statement(edit)]))
     if edits:
         subject = "changed code that only real nodes run was not tested"
         answer.limitations.append(Limitation(Kind.NOT_EXERCISED, subject, "review it by hand"))
 
 
 def add_data_files(answer: Answer, files: Sequence[str]) -> None:
-    """Add a warning for each changed file of which the base may have used the new content."""
+    """Add a warning for each changed data or requirements file, because the base may have used the new one too."""
+    text = (
+        "Both versions use the installed libraries, and any data that they do not find from `__file__`. "
+        "Review this edit by hand."
+    )
     for file in files:
-        text = (
-            "Both versions use the installed libraries, and any data that they do not find from `__file__`. "
-            "Review this edit by hand."
-        )
-        answer.findings.append(Finding(text=text, level="warning", places=[SourceRange(file, 1, 1)]))
+        answer.findings.append(Finding(text=text, level="warning", places=[_first_line(file)]))
 
 
 def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
-    """Add a warning for each changed file from which a module is generated that git ignores."""
+    """Add a warning for each changed source of a generated module that git ignores, and make the pass weak."""
+    text = "Both versions use the module that is generated from this file, so its change was not compared."
     for file in files:
-        text = (
-            "Both versions use the module that is generated from this file, so its change was not compared."
-        )
-        answer.findings.append(Finding(text=text, level="warning", places=[SourceRange(str(file), 1, 1)]))
+        answer.findings.append(Finding(text=text, level="warning", places=[_first_line(str(file))]))
     if files:
         subject = "both versions share generated code that has changed"
         answer.limitations.append(Limitation(Kind.NOT_SEPARATED, subject, "review its source by hand"))
+
+
+def _first_statement(edit: Edit) -> SourceRange:
+    if not edit.statements:
+        return _first_line(edit.file)
+    first, last = edit.statements[0]
+    return SourceRange(edit.file, first, last)
+
+
+def _first_line(file: str) -> SourceRange:
+    """Return the place for a finding that is about a whole file."""
+    return SourceRange(file, first=1, last=1)

@@ -1,11 +1,12 @@
-"""Reads the checked-in lines that accept an intended slowdown, format break or relaxed check.
+"""Reads splitbrain-accepted.txt, whose lines accept an intended slowdown, format break or relaxed check.
 
-A line counts only for the change that adds it. Once it is in the base, it excuses nothing. The exception is a line
-that names a failure of the base, which lasts as long as that failure.
+A line applies only to the change that adds it, and expires once it is in the base. The exception is a line that
+names a failure of the base, which does not expire.
 """
 
 from __future__ import annotations
 
+import codecs
 import math
 import re
 from collections import Counter
@@ -18,70 +19,101 @@ from harness.gating.versions.change import Change
 
 FILE = "splitbrain-accepted.txt"
 LINE = re.compile(
-    r"(?P<protocol>\S+)\s+(?P<key>\S+)(\s+up to (?P<percent>\d+(\.\d+)?) ?%)?\s+because\s+(?P<reason>\S.*)"
+    r"(?P<protocol>\S+)\s+(?P<key>\S+)"
+    r"(\s+up to (?P<percent>\d+(\.\d+)?) ?%)?"
+    r"\s+because\s+(?P<reason>\S.*)"
 )
+"""A line has the form ``SYSTEM KEY [up to N%] because REASON``."""
 OF_THE_BASE = "old:"
-"""begins the key of a failure that the base has, but too rarely for the gate to show that"""
+"""A key with this prefix names a failure that the base has too, but so rarely that the gate cannot show it."""
 OF_A_SYNC = "sync:"
-"""begins the key of a sync that has vanished, which ends with the name of its file or directory"""
+"""A key with this prefix names a file or directory that the change no longer syncs to disk."""
 PLACEHOLDER = "REASON"
+"""A suggested line has this word as its reason, and is rejected until the user replaces it."""
 HEADROOM = 1.25
-"""a suggested line allows this much more than was measured, because another seed measures a little differently"""
+"""A suggested line allows this multiple of the measured slowdown, because measurements vary with the seed."""
+PERCENT_STEP = 5
+"""The percentage in a suggested line is rounded up to a multiple of this."""
 
 
 class Acceptance(NamedTuple):
+    """One line of the file."""
+
     protocol: str
     key: str
     percent: float | None
+    """For a slowdown, the line accepts a growth of up to this percentage."""
     reason: str
 
     def covers(self, protocol: str, finding: Finding) -> bool:
-        if (self.protocol, self.key) != (protocol, finding.key):
+        """Return whether the line accepts this finding about this protocol."""
+        if self.protocol != protocol or self.key != finding.key:
             return False
-        return finding.percent is None or (self.percent is not None and finding.percent <= self.percent)
+        if finding.percent is None:
+            return True
+        return self.percent is not None and finding.percent <= self.percent
 
 
-def added(change: Change) -> list[Acceptance]:
-    """Return the lines that the change adds, and those about the base's failures. Raises UsageError."""
+def read_unexpired(change: Change) -> list[Acceptance]:
+    """Return the lines that the change adds, and all that name a failure of the base. Raises UsageError."""
     file = change.root / FILE
     if not file.is_file():
         return []
-    old = Counter(lines(change.before(file)))
-    found = []
+    # Lines are counted, so that a change can add a second copy of a line that the base already has.
+    copies_in_base = Counter(lines(change.before(file)))
+    copies_seen: Counter[str] = Counter()
+    acceptances = []
     for number, line in enumerate(lines(file.read_bytes()), 1):
-        old[line] -= 1
-        parts = LINE.fullmatch(line)
-        has_expired = old[line] >= 0 and not (parts and parts["key"].startswith(OF_THE_BASE))
-        if has_expired or not line or line.startswith("#"):
+        if not line or line.startswith("#"):
             continue
-        if parts is None or parts["reason"] == PLACEHOLDER:
-            expected = "`SYSTEM FINDING [up to N%] because ...` with a reason of your own"
-            raise UsageError(f"gate: {FILE}:{number}: expected {expected}, got {line!r}")
-        percent = float(parts["percent"]) if parts["percent"] else None
-        found.append(Acceptance(parts["protocol"], parts["key"], percent, parts["reason"]))
-    return found
+        copies_seen[line] += 1
+        is_added = copies_seen[line] > copies_in_base[line]
+        if is_added or _names_old_failure(line):
+            acceptances.append(_parse(line, number))
+    return acceptances
 
 
-def old_failures(accepted: Iterable[Acceptance], protocol: str) -> set[str]:
-    """Return the names of the failures that the lines accept as those of the base."""
-    keys = (line.key for line in accepted if line.protocol == protocol)
+def _names_old_failure(line: str) -> bool:
+    match = LINE.fullmatch(line)
+    return match is not None and match["key"].startswith(OF_THE_BASE)
+
+
+def _parse(line: str, number: int) -> Acceptance:
+    """Parse the line with this number. Raises UsageError."""
+    match = LINE.fullmatch(line)
+    if match is None or match["reason"] == PLACEHOLDER:
+        expected = "`SYSTEM FINDING [up to N%] because ...` with a reason of your own"
+        raise UsageError(f"gate: {FILE}:{number}: expected {expected}, got {line!r}")
+    percent = float(match["percent"]) if match["percent"] else None
+    return Acceptance(match["protocol"], match["key"], percent, match["reason"])
+
+
+def old_failures(acceptances: Iterable[Acceptance], protocol: str) -> set[str]:
+    """Return the names of the protocol's failures that these lines attribute to the base."""
+    keys = [acceptance.key for acceptance in acceptances if acceptance.protocol == protocol]
     return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
 
 
 def lines(content: bytes) -> list[str]:
-    """Return the lines of a text file, in whichever way an editor has saved it."""
-    encoding = "utf-16" if content[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
-    return [" ".join(line.split()) for line in content.decode(encoding, "replace").splitlines()]
+    """Decode a text file in UTF-8 or UTF-16, and return its lines with single spaces between the words."""
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
+    return [" ".join(line.split()) for line in text.splitlines()]
 
 
-def accept(accepted: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
-    """Mark a finding as accepted if one of the lines covers it."""
-    finding.accepted = next((line.reason for line in accepted if line.covers(protocol, finding)), "")
+def accept(acceptances: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
+    """Mark a finding as accepted, with the reason of the first line that covers it, if any does."""
+    reasons = [acceptance.reason for acceptance in acceptances if acceptance.covers(protocol, finding)]
+    finding.accepted = reasons[0] if reasons else ""
 
 
 def suggestion(protocol: str, finding: Finding) -> str:
-    """Return the line that would accept a finding; "" if none can."""
-    if not finding.key or not math.isfinite(finding.percent or 0):
+    """Return a line that would accept a finding, or "" if none can."""
+    if not finding.key:
         return ""
-    limit = "" if finding.percent is None else f" up to {math.ceil(finding.percent * HEADROOM / 5) * 5}%"
-    return f"{protocol} {finding.key}{limit} because {PLACEHOLDER}"
+    if finding.percent is None:
+        return f"{protocol} {finding.key} because {PLACEHOLDER}"
+    if not math.isfinite(finding.percent):
+        return ""
+    limit = math.ceil(finding.percent * HEADROOM / PERCENT_STEP) * PERCENT_STEP
+    return f"{protocol} {finding.key} up to {limit}% because {PLACEHOLDER}"

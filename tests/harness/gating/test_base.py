@@ -12,7 +12,7 @@ import pytest
 from harness.gating.answers import Answer
 from harness.gating.gate import ChangeGate, affected
 from harness.gating.results.decision import CHECKED, NOTICED, SLOWER, Decision
-from harness.gating.results.minimum_work import Floor
+from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.failures import base_checks
 from harness.gating.simulated.failures.repetitions import Origins
 from harness.gating.simulated.upgrades import deployment
@@ -230,7 +230,7 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
             source.write("REMOVED = 1\n")
     copy_requirements(tmp_path)
     change = Change(ROOT, tmp_path)
-    gate = ChangeGate(change, "", Floor(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
+    gate = ChangeGate(change, "", MinimumWork(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped

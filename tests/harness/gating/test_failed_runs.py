@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from checkers.result import Tolerated
 from harness.campaigns.results.workload_totals import CheckedScope
-from harness.gating.answers import Answer, Finding, SourceRange, one_per_cause
+from harness.gating.answers import Answer, Finding, SourceRange, merge_by_cause
 from harness.gating.output import reports
 from harness.gating.real.asking import tolerated
 from harness.gating.real.executing.runs import RealRun
@@ -35,7 +35,7 @@ def findings_of_one_crash(directory, **fields):
 @pytest.mark.parametrize("is_undecided", [False, True])
 def test_every_output_opens_with_the_node_and_only_files_for_tools_have_identifiers(tmp_path, is_undecided):
     level = "warning" if is_undecided else "failure"
-    found = one_per_cause(findings_of_one_crash(tmp_path, level=level, is_undecided=is_undecided))
+    found = merge_by_cause(findings_of_one_crash(tmp_path, level=level, is_undecided=is_undecided))
     assert len(found) == 1
     decision = decided(
         {CORRECT: Answer(summary="", findings=found, limitations=[UNATTRIBUTED] * is_undecided)}
@@ -58,7 +58,7 @@ def test_a_merged_finding_keeps_each_accepting_line_and_another_error_stays_apar
     other = finding_of_run(
         dead_node(tmp_path / "c", "exited with status 1: out of memory"), SIGNS[0], "Other."
     )
-    merged = one_per_cause([*found, replace(other, level="warning")])
+    merged = merge_by_cause([*found, replace(other, level="warning")])
     assert len(merged) == 2
     markdown = reports.markdown(
         decided({CORRECT: Answer(summary="", findings=merged, limitations=[UNATTRIBUTED])})

@@ -8,7 +8,7 @@ import pytest
 
 from harness.gating.real.asking.correctness import RealHunt
 from harness.gating.real.versions.subject import Choices, Subject
-from harness.gating.results.minimum_work import MINUTES_MAX, Floor
+from harness.gating.results.minimum_work import MINUTES_MAX, MinimumWork
 from harness.limitations import Effect, Limitation
 from harness.planning.spec import RunSpec
 
@@ -40,5 +40,5 @@ def test_only_a_default_yields_to_a_short_budget(choices, effects):
 
 
 def test_the_advised_budget_is_a_value_that_the_flag_accepts():
-    [lack] = Floor(runs=10**9, budget_s=60).lack_of_runs(100, 60)
+    [lack] = MinimumWork(runs=10**9, budget_s=60).lack_of_runs(100, 60)
     assert lack.minutes == MINUTES_MAX

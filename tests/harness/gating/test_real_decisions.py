@@ -276,7 +276,7 @@ def test_the_suggested_line_still_counts_once_it_is_in_the_base(tmp_path):
     section = Section("kv", CORRECT, attributed(bench_of(failing())))
     line = list(reports.console_lines(section))[-1].partition(".txt: ")[2].replace("REASON", "it is known")
     (tmp_path / acceptance.FILE).write_text(f"{line}\nkv cpu up to 50% because of checksums\n")
-    lines = acceptance.added(Change(tmp_path, tmp_path))
+    lines = acceptance.read_unexpired(Change(tmp_path, tmp_path))
     assert len(lines) == 1
     assert acceptance.old_failures(lines, "kv") == {LOST}
     assert not acceptance.old_failures(lines, "other")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.detection.gate import amber_rows
-from harness.gating.answers import Answer, Finding, SourceRange, joined, numbered_lines
+from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent, numbered_lines
 from harness.gating.output import reports, terminal
 from harness.gating.results import skipped
 from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
@@ -125,7 +125,7 @@ def test_no_weakness_and_no_edit_to_a_check_is_left_out():
 def test_adjacent_lines_keep_their_indentation(tmp_path):
     file = tmp_path / "core.py"
     file.write_text("    if a:\n        return\n    b()\n    c()\n")
-    places = joined([SourceRange(str(file), line, line) for line in (1, 2, 4)])
+    places = merge_adjacent([SourceRange(str(file), line, line) for line in (1, 2, 4)])
     assert numbered_lines(places).splitlines() == ["    1  if a:", "    2      return", "    4  c()"]
 
 

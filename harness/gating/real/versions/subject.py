@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
 from harness.gating.real.changed_lines.python_marks import Marks
 from harness.gating.real.versions.used_files import Evidence
-from harness.gating.results.minimum_work import FAULT_RUNS, Floor
+from harness.gating.results.minimum_work import FAULT_RUNS, MinimumWork
 from harness.gating.versions.builds import Build, Order
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
@@ -65,11 +65,11 @@ class Subject:
     """how other machines can make its versions; empty for a stack"""
 
     @property
-    def floor(self) -> Floor:
+    def floor(self) -> MinimumWork:
         usual = STACK_MINUTES if is_stack(self.spec) else MINUTES
         minutes = self.choices.minutes or usual
         fault_runs = self.choices.min_fault_runs
-        return Floor(
+        return MinimumWork(
             runs=self.choices.min_runs or 0,
             fault_runs=FAULT_RUNS if fault_runs is None else fault_runs,
             budget_s=60 * minutes,

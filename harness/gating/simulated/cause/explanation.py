@@ -11,7 +11,7 @@ import msgspec
 
 from checkers.formatting import seconds
 from harness.errors import UsageError, one_line
-from harness.gating.answers import SourceRange, joined
+from harness.gating.answers import SourceRange, merge_adjacent
 from harness.gating.simulated.cause.harmful_step import DivergentStep, harmful_step
 from harness.gating.simulated.cause.hunks import FIELDS, Hunk, SplitChange
 from harness.gating.simulated.cause.mixtures import Interference, Mixtures, OutOfTimeError
@@ -116,7 +116,7 @@ def _found(spec: RunSpec, signature: str, base: str, change: SplitChange, mixtur
     runs = suspects.failing, suspects.without(harmful)
     return Cause(
         names=names,
-        places=joined(dict.fromkeys(hunk.place for hunk in named)),
+        places=merge_adjacent(dict.fromkeys(hunk.place for hunk in named)),
         reason=suspects.evidence,
         divergence=harmful_step(mixtures, spec, suspects.aside, harmful, runs, suspects.is_cured),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from harness.campaigns.results.hunt_coverage import ranges
-from harness.gating.answers import Answer, Finding, SourceRange, joined
+from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent
 from harness.gating.results.decision import ANNOTATIONS_MAX
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
@@ -51,7 +51,7 @@ def never_ran(places: Sequence[SourceRange], where: str, run: str, *, required: 
     return Finding(
         text=f"No {run} executed the changed {which} in {where}; review that code by hand.",
         level="failure" if required else "warning",
-        places=joined(places),
+        places=merge_adjacent(places),
     )
 
 
@@ -63,5 +63,5 @@ def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
         if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
             text = f"Check {edit.function} by hand: {few} showed other messages or writes than the base."
-            places = joined(SourceRange(edit.file, *span) for span in edit.statements)
+            places = merge_adjacent(SourceRange(edit.file, *span) for span in edit.statements)
             answer.findings.append(Finding(text=text, level="warning", places=places))

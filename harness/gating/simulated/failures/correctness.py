@@ -22,8 +22,8 @@ from harness.campaigns.runner import TREND_FILE
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
 from harness.gating.attribution import OLD_FAILURES
-from harness.gating.results.failed_runs import SUBJECT, described, finding_of_run
-from harness.gating.results.minimum_work import ExtraTime, Floor
+from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, finding_of_run
+from harness.gating.results.minimum_work import ExtraTime, MinimumWork
 from harness.gating.simulated.cause import explanation
 from harness.gating.simulated.failures.read_settings import read_settings
 from harness.gating.simulated.failures.repetitions import Origins
@@ -98,7 +98,7 @@ class ChangeHunter:
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         self.runner = open_runner(self.scheduler, Store(inquiry.directory), known, LONG_LIMITS)
-        self.floor = Floor()
+        self.floor = MinimumWork()
         self.hunted_s = 0.0
         self._began = time.monotonic()
         self._extra_time = ExtraTime(self.scheduler)
@@ -111,7 +111,7 @@ class ChangeHunter:
             self.runner.finish()
             raise
 
-    def resume(self, inquiry: Inquiry, floor: Floor) -> None:
+    def resume(self, inquiry: Inquiry, floor: MinimumWork) -> None:
         """Go on from where the hunt has paused, until the new time is up and the ``floor`` is reached."""
         self.floor = floor
         self._began = time.monotonic() - self.hunted_s
@@ -273,7 +273,7 @@ def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:
 
 def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
     directory = hunter.runner.folder / entry.folder
-    say(f"Found a new failure: {entry.meaning or described(entry.sign)}.")
+    say(f"Found a new failure: {entry.meaning or describe_anomaly(entry.sign)}.")
     inquiry.note("minimizing the failure and looking for its cause")
     smallest = None
     with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
