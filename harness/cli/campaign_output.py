@@ -22,14 +22,16 @@ from harness.storage.shrunk import SECOND
 from splitbrain_io.console import detail, say, say_error
 
 ROOM = Room(lines=9, words=105)
-"""for each kind of failure, so that a campaign with one takes 15 lines and 150 words"""
+"""Each kind of failure gets this much room, so that a campaign with one failure prints 15 lines and 150 words."""
+RECURRENCE_COLOURS = {"again": "red", "new": "red", "gone": "green"}
 
 
 def say_failure(failure: Minimized) -> None:
     """Print which run shows a kind of failure, what shrinking made of it, and its proof."""
-    run, directory = failure.run, failure.directory
-    is_second = _is_second(run, directory)
-    heading = f"{_name(failure.smallest or directory)} ({run.system}, {run.task}, seed {run.seed})"
+    run = failure.run
+    directory = failure.directory
+    is_second = _is_second_failure(run, directory)
+    heading = f"{_run_name(failure.smallest or directory)} ({run.system}, {run.task}, seed {run.seed})"
     if failure.smallest is not None and failure.outcome is not None:
         run_report(failure.smallest if is_second else directory)
         spec, _ = load_spec(failure.smallest)
@@ -38,7 +40,7 @@ def say_failure(failure: Minimized) -> None:
         heading += ", with no smaller run found in time"
     say(f"{heading}:")
     detail(f"{run.sign}: {directory / 'report.html'}")
-    if is_second:  # a run's diagnosis is that of its worst failure
+    if is_second:  # A run's diagnosis describes only its worst failure.
         say_lines([f"A second failure of this run: {run.failures[0]}"], "bold")
     else:
         say_diagnosis(directory, ROOM)
@@ -46,46 +48,55 @@ def say_failure(failure: Minimized) -> None:
         say_doubts(failure.outcome, directory)
 
 
-def _name(directory: Path) -> str:
+def _run_name(directory: Path) -> str:
     return f"run {run_id(directory) or directory}"
 
 
-def _is_second(run: Entry, directory: Path) -> bool:
-    with suppress(UsageError):  # the run's files may have been deleted
+def _is_second_failure(run: Entry, directory: Path) -> bool:
+    """Return whether ``run`` stands for a failure other than the worst one of the run in ``directory``."""
+    with suppress(UsageError):  # The run's files may have been deleted.
         return any(shrunk_directory(directory, failure).name == SECOND for failure in run.identities)
     return False
 
 
-def _proved(state: State) -> set[str]:
-    """Return the anomalies that ``say_failure`` has shown."""
+def _proved_signatures(state: State) -> set[str]:
+    """Return the signatures of the failures that ``say_failure`` has shown."""
     return {failure.sign for run in state.runs if run.expect == "valid" for failure in run.failures}
 
 
 def say_unexplained(state: State, directory: Path) -> None:
     """Print one reason for each kind of unexpected result that gets no proof, such as an unknown verdict."""
-    proved = _proved(state)
-    kinds: dict[tuple[str, str, bool], list[Entry]] = {}
+    proved = _proved_signatures(state)
+    runs_by_cause: dict[tuple[str, str, bool], list[Entry]] = {}
     for run in (*state.runs, *state.baseline):
-        if surprising(run) and not run.refused and not (run.verdict == "invalid" and run.sign in proved):
-            kinds.setdefault((run.sign, run.undecided, run.failed), []).append(run)
-    for first, *others in kinds.values():
+        has_proof = run.verdict == "invalid" and run.sign in proved
+        if surprising(run) and not run.refused and not has_proof:
+            cause = (run.sign, run.undecided, run.failed)
+            runs_by_cause.setdefault(cause, []).append(run)
+    for first, *others in runs_by_cause.values():
+        run_directory = directory / first.folder
         # After an internal error, the directory has the traceback and may lack a run.
-        name = directory / first.folder if first.failed else _name(directory / first.folder)
+        name = run_directory if first.failed else _run_name(run_directory)
         alike = f", like {len(others):,} more" if others else ""
         say_lines([f"{name} is {first.verdict}{alike}: {first.why}"], "yellow")
 
 
 def say_known(state: State, directory: Path) -> None:
-    """Print which failures of earlier campaigns recurred or disappeared. A new one already has its proof."""
-    proved = _proved(state)
-    for one in state.known:
-        where = f": {_name(directory / one.folder)}" if one.folder else ""
-        show = detail if one.state == "new" and not one.name else say
-        show(f"{one.line}{where}", {"again": "red", "new": "red", "gone": "green"}.get(one.state))
-        if (
-            one.counts and one.state in ("again", "new") and one.sign not in proved
-        ):  # only its rerun showed it
-            say_diagnosis(directory / one.folder, ROOM)
+    """Print which failures of earlier campaigns recurred or disappeared."""
+    proved = _proved_signatures(state)
+    for failure in state.known:
+        line = failure.line
+        if failure.folder:
+            line += f": {_run_name(directory / failure.folder)}"
+        colour = RECURRENCE_COLOURS.get(failure.state)
+        if failure.state == "new" and not failure.name:
+            detail(line, colour)  # A planned run found it, so its proof has been printed.
+        else:
+            say(line, colour)
+        occurred = failure.state in ("again", "new")
+        occurred_only_in_rerun = occurred and failure.sign not in proved
+        if failure.counts and occurred_only_in_rerun:
+            say_diagnosis(directory / failure.folder, ROOM)
 
 
 def say_refused(state: State, source: Path | str) -> None:
@@ -93,7 +104,7 @@ def say_refused(state: State, source: Path | str) -> None:
     not_started = [entry for entry in (*state.baseline, *state.runs) if entry.refused]
     if not_started:
         first = not_started[0]
-        where = f"{first.group}, seed {first.seed}".removeprefix(", ")
+        where = f"{first.group}, seed {first.seed}" if first.group else f"seed {first.seed}"
         others = f", and {len(not_started) - 1} more" if len(not_started) > 1 else ""
         say_error(one_line(f"{source}: {where}: {first.why}{others}"))
 
@@ -104,10 +115,9 @@ def next_command(state: State, directory: Path, failures: Sequence[Minimized]) -
         return ""
     if failures:
         first = failures[0]
-        return (
-            command_for("replay", first.smallest)
-            if first.smallest
-            else command_for("shrink", first.directory)
-        )
-    blamed = [run for criterion in state.gate.conclusion(state.code).criteria for run in criterion.runs]
-    return command_for("replay", directory / blamed[0]) if blamed else ""
+        if first.smallest is None:
+            return command_for("shrink", first.directory)
+        return command_for("replay", first.smallest)
+    criteria = state.gate.conclusion(state.code).criteria
+    violating_runs = [run for criterion in criteria for run in criterion.runs]
+    return command_for("replay", directory / violating_runs[0]) if violating_runs else ""

@@ -13,9 +13,9 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.campaigns.criteria.conclusion import verdict_of
+from harness.campaigns.criteria.conclusion import Conclusion, verdict_of
 from harness.campaigns.criteria.pass_criteria import LIMITS, Judgement
-from harness.campaigns.defining.campaign import Overrides, Planned, baselines, load, plan
+from harness.campaigns.defining.campaign import Campaign, Overrides, Planned, baselines, load, plan
 from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, remember, tries
 from harness.campaigns.failures.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.output.campaign_json import State
@@ -66,6 +66,8 @@ from splitbrain_io.console import is_verbose
 from splitbrain_io.english import count
 from splitbrain_io.errors import check_output
 
+TIME_LIMIT_S_MAX = 24 * 60 * 60
+
 
 def register(app: typer.Typer) -> None:
     app.command("run")(run)
@@ -110,70 +112,88 @@ def run(
     if seeds is not None and seed is not None:
         raise UsageError("run: --seeds and --seed are mutually exclusive")
     environment = None if env is None else one_of_envs(env, "run: --env")
+    _check_time_limit(time_limit)
     overrides = Overrides(
-        env=environment, seeds=seeds, seed=seed, time_limit=_limit(time_limit), groups=tuple(group or ())
+        env=environment, seeds=seeds, seed=seed, time_limit=time_limit, groups=tuple(group or ())
     )
-    content = load(campaign)
-    content.clusters = clusters or content.clusters
-    planned = plan(content, overrides, str(campaign))
+
+    definition = load(campaign)
+    if clusters is not None:
+        definition.clusters = clusters
+    planned = plan(definition, overrides, str(campaign))
     check_plan(planned, str(campaign))
     if dry_run:
-        unfaulted = baselines(planned) if content.baseline else []
-        say(f"{content.name}: {_seeds(planned)}, {_size(len(planned), len(unfaulted), 0)}")
-        say_lines(listing(planned, unfaulted))
+        _say_plan(definition, planned)
         return 0
-    outputs = [(flag, path) for flag, path in (("--junit", junit), ("--summary", summary)) if path]
-    for flag, path in outputs:
+
+    requested_files = {flag: path for flag, path in (("--junit", junit), ("--summary", summary)) if path}
+    for flag, path in requested_files.items():
         check_output(path, flag)
-    place = place_of(dask, jobs)
-    where = open_store(store)
-    known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
-    runner = CampaignRunner(content, planned, str(campaign), where, CampaignProgress(planned), known)
-    resumed = runner.open(resume=resume)
-    size = _size(len(planned), len(runner.baseline_runs), len(tries(known)))
-    command = rerun_command(campaign, overrides, store)
-    say(f"{content.name}: {_seeds(planned)}, {size}; again: {command}")
-    if any(run.spec.simulated for run in planned) and (slow := slow_python()):
-        detail(slow)
-    if resumed:
-        say(f"resuming {runner.folder}: {count(len(runner.entries), 'run is', 'runs are')} done")
-    elif resume:
-        say("nothing to resume: no unfinished campaign has these settings, so a new one is starting")
-    processes = jobs or os.cpu_count() or 1
+    remote_pool = place_of(dask, jobs)
+    run_store = open_store(store)
+    known = of_systems(run_store, (run.spec for run in planned if run.expect == "valid"))
+    runner = CampaignRunner(definition, planned, str(campaign), run_store, CampaignProgress(planned), known)
+    runner.open(resume=resume)
+    _say_start(runner, len(tries(known)), rerun_command(campaign, overrides, store), resume=resume)
+
+    workers = jobs or os.cpu_count() or 1
     try:
-        judgement = runner.run(place or processes)
+        judgement = runner.run(workers if remote_pool is None else remote_pool)
     except KeyboardInterrupt:
         _copy_results_so_far(runner.folder, junit, summary)
         say(f"report of the runs so far: {campaign_report(runner.folder)}")
-        copies = [Argument(flag, str(path)) for flag, path in outputs]
-        say(f"to continue: {rerun_command(campaign, overrides, store, copies)} --resume")
+        file_flags = [Argument(flag, str(path)) for flag, path in requested_files.items()]
+        say(f"to continue: {rerun_command(campaign, overrides, store, file_flags)} --resume")
         raise
-    _copy_results(runner.folder, junit, summary)  # now too, in case the command is killed while it shrinks
+    _copy_results(runner.folder, junit, summary)  # The command may be killed while it shrinks failures.
+
     failures = []
     try:
-        for failure in _failures(runner, processes, shrink=not no_shrink):
+        for failure in _distinct_failures(runner, workers, shrink=not no_shrink):
             say_failure(failure)
             failures.append(failure)
-    finally:  # all runs are done, so Ctrl-C skips only the shrinking
-        remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
+    finally:  # All runs are done, so Ctrl-C skips only the shrinking.
+        remember(run_store, runner.folder, runner.state.runs, runner.state.known, utc_now())
         page = campaign_report(runner.folder)
         _copy_results(runner.folder, junit, summary)
         say_refused(runner.state, campaign)
-        say_outcome(runner.state, judgement, page, has_matrix=content.has_matrix)
+        say_outcome(runner.state, judgement, page, has_matrix=definition.has_matrix)
         say_report(page, next_command(runner.state, runner.folder, failures))
     if open_report:
         open_in_browser(page)
     return judgement.code
 
 
-def _failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> Iterator[Minimized]:
+def _say_plan(definition: Campaign, planned: list[Planned]) -> None:
+    """Print the runs that the campaign would execute."""
+    baseline = baselines(planned) if definition.baseline else []
+    size = _describe_size(len(planned), len(baseline), reruns=0)
+    say(f"{definition.name}: {_describe_seeds(planned)}, {size}")
+    say_lines(listing(planned, baseline))
+
+
+def _say_start(runner: CampaignRunner, reruns: int, command: str, *, resume: bool) -> None:
+    """Print the campaign's seeds and size, the ``command`` that repeats it, and whether it was resumed."""
+    size = _describe_size(len(runner.planned), len(runner.baseline_runs), reruns)
+    say(f"{runner.campaign.name}: {_describe_seeds(runner.planned)}, {size}; again: {command}")
+    if any(run.spec.simulated for run in runner.planned):
+        warning = slow_python()
+        if warning:
+            detail(warning)
+    if runner.resumed:
+        say(f"resuming {runner.folder}: {count(len(runner.entries), 'run is', 'runs are')} done")
+    elif resume:
+        say("nothing to resume: no unfinished campaign has these settings, so a new one is starting")
+
+
+def _distinct_failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> Iterator[Minimized]:
     """Return the first failed run of each kind, minimized if ``shrink`` is set."""
-    kinds = first_of_each_kind(runner.state.runs)
+    first_runs = first_of_each_kind(runner.state.runs)
     if not shrink:
-        return (Minimized(run, runner.folder / run.folder) for run in kinds)
+        return (Minimized(run, runner.folder / run.folder) for run in first_runs)
     return minimized(
         runner.folder,
-        kinds,
+        first_runs,
         CAMPAIGN_S,
         jobs=jobs,
         clusters=runner.clusters.limit,
@@ -186,21 +206,25 @@ def _copy_results(directory: Path, junit: Path | None, summary: Path | None) -> 
     if junit is not None:
         write_atomic(junit, (directory / "junit.xml").read_bytes())
     if summary is not None:
-        write_atomic(summary, relocated((directory / "summary.md").read_text("utf-8"), directory, summary))
+        text = (directory / "summary.md").read_text("utf-8")
+        write_atomic(summary, relocated(text, directory, summary))
 
 
 def _copy_results_so_far(directory: Path, junit: Path | None, summary: Path | None) -> None:
-    with suppress(FileNotFoundError):  # it was interrupted before its first run
-        text = relocated((directory / "summary.md").read_text("utf-8"), directory, summary or directory)
-        ResultFiles("run", junit, summary).interrupt_with((directory / "junit.xml").read_bytes(), text)
+    """Write the files that ``--junit`` and ``--summary`` ask for, marked as those of an interrupted campaign."""
+    with suppress(FileNotFoundError):  # The campaign was interrupted before its first run.
+        text = (directory / "summary.md").read_text("utf-8")
+        text = relocated(text, directory, summary or directory)
+        junit_xml = (directory / "junit.xml").read_bytes()
+        ResultFiles("run", junit, summary).interrupt_with(junit_xml, text)
 
 
 def slow_python() -> str:
     """Return a warning if this Python was built without optimisation; empty if not, or if unknown."""
-    built = sysconfig.get_config_var("CONFIG_ARGS")
+    build_flags = sysconfig.get_config_var("CONFIG_ARGS")
     # Debian and Ubuntu ship an optimised Python although its build flags lack --enable-optimizations.
-    is_debians = "deb_system" in sysconfig.get_scheme_names()
-    if built is None or is_debians or "--enable-optimizations" in built:
+    is_debian = "deb_system" in sysconfig.get_scheme_names()
+    if build_flags is None or is_debian or "--enable-optimizations" in build_flags:
         return ""
     return (
         f"this Python ({sys.executable}) was built without --enable-optimizations: simulation throughput is "
@@ -211,31 +235,44 @@ def slow_python() -> str:
 def say_outcome(state: State, judgement: Judgement, page: Path, *, has_matrix: bool = False) -> None:
     """Print a campaign's table and caveats, and then its result with the criterion that decided it."""
     conclusion = judgement.conclusion
-    own = fault_table(state.runs, conclusion)
-    tables = [own] if own else matrix_tables(state.runs, conclusion) if has_matrix else []
-    for table in tables:
-        (show_table if is_verbose() else show_results)(console(), table, page.parent)
+    _say_tables(state, conclusion, page.parent, has_matrix=has_matrix)
     say_known(state, page.parent)
     say_unexplained(state, page.parent)
     if is_verbose():
         _say_details(state, judgement)
     else:
-        if judgement.code != INVALID:  # what was left untested says nothing about a failure
+        if judgement.code != INVALID:  # What was left untested says nothing about a failure.
             say_lines(brief_lines(judgement.limitations), "yellow")
-        for criterion in conclusion.unmet[1:]:
+        for criterion in conclusion.unmet[1:]:  # The first one is the reason in the last line.
             say(f"not met: {criterion.text}", COLOURS[criterion.verdict])
-    reason = conclusion.unmet[0].text if conclusion.unmet else _extent(state.figures)
-    say(f"{conclusion.word}{WEAKLY if judgement.is_weak else ''} - {reason}", STYLES[conclusion.verdict])
+    reason = conclusion.unmet[0].text if conclusion.unmet else _describe_extent(state.figures)
+    qualifier = WEAKLY if judgement.is_weak else ""
+    say(f"{conclusion.word}{qualifier} - {reason}", STYLES[conclusion.verdict])
 
 
-def _extent(total: Figures) -> str:
+def _say_tables(state: State, conclusion: Conclusion, directory: Path, *, has_matrix: bool) -> None:
+    """Print the table that the campaign file defines, or else tables of its matrix."""
+    defined_table = fault_table(state.runs, conclusion)
+    if defined_table is not None:
+        tables = [defined_table]
+    elif has_matrix:
+        tables = matrix_tables(state.runs, conclusion)
+    else:
+        return
+    show = show_table if is_verbose() else show_results
+    for table in tables:
+        show(console(), table, directory)
+
+
+def _describe_extent(total: Figures) -> str:
     """Say how much a campaign has tested."""
     parts = [
         f"{count(total.runs, 'run')}: {total.counts.brief}",
         f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok",
     ]
-    effective = sum(faults.effective for faults in total.bite.values())
-    if injected := effective + sum(faults.ineffective for faults in total.bite.values()):
+    effective = sum(effects.effective for effects in total.bite.values())
+    injected = sum(effects.injected for effects in total.bite.values())
+    if injected:
         parts.append(f"{effective:,} of {count(injected, 'fault')} took effect")
     return "; ".join(parts)
 
@@ -246,11 +283,11 @@ def _say_details(state: State, judgement: Judgement) -> None:
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
     if total.bite:
         say(f"faults that took effect: {effects_text(total)}")
-    if len(state.trend) > 1:
-        last = state.trend[-2]
-        say(f"last time ({last.started}): {last.verdicts}; {100 * last.ok_fraction:.1f} % ok")
-    totals = by_workload(state.runs)
-    for line in workload_lines(totals):
+    earlier_executions = state.trend[:-1]
+    if earlier_executions:
+        previous = earlier_executions[-1]
+        say(f"last time ({previous.started}): {previous.verdicts}; {100 * previous.ok_fraction:.1f} % ok")
+    for line in workload_lines(by_workload(state.runs)):
         say(line)
     for line in full_lines(judgement.limitations):
         say(line, "yellow")
@@ -260,61 +297,61 @@ def _say_details(state: State, judgement: Judgement) -> None:
 
 def check_plan(planned: list[Planned], source: str) -> None:
     """Raise UsageError if any planned run is misconfigured. Runs that differ only in seed are checked once."""
-    done: dict[str, Subject] = {}
+    subjects: dict[str, Subject] = {}
     for run in planned:
-        key = repr(msgspec.structs.replace(run.spec, seed=0))
-        if key in done:
+        settings = repr(msgspec.structs.replace(run.spec, seed=0))
+        if settings in subjects:
             continue
         try:
-            done[key] = checked(run.spec)
-        except UsageError as e:
-            hint = _without_docker(planned) if run.spec.traits.has_containers else ""
-            raise UsageError(f"{source}: {run.group + ': ' if run.group else ''}{e}{hint}") from e
+            subjects[settings] = checked(run.spec)
+        except UsageError as error:
+            location = f"{source}: {run.group}" if run.group else source
+            hint = _hint_without_docker(planned) if run.spec.traits.has_containers else ""
+            raise UsageError(f"{location}: {error}{hint}") from error
     with as_usage_error(UsageError, f"{source}: "):
-        check_read(done.values(), besides=LIMITS)
-    warn_of_unused(subject.spec for subject in done.values())
+        check_read(subjects.values(), besides=LIMITS)
+    warn_of_unused(subject.spec for subject in subjects.values())
 
 
-def _without_docker(planned: list[Planned]) -> str:
+def _hint_without_docker(planned: list[Planned]) -> str:
     """Return a hint with the flags under which every run of the campaign can do without Docker; empty if none."""
-    specs = {run.cell: run.spec for run in planned}.values()
+    spec_by_cell = {run.cell: run.spec for run in planned}
     others: tuple[EnvName, ...] = ("process", "sim")
     flags = [
         f"--env {env}"
         for env in others
-        if all(is_valid(msgspec.structs.replace(spec, env=env)) for spec in specs)
+        if all(is_valid(msgspec.structs.replace(spec, env=env)) for spec in spec_by_cell.values())
     ]
     return f"; to run without Docker, add {' or '.join(flags)}" if flags else ""
 
 
 def rerun_command(campaign: Path, overrides: Overrides, store: Path, more: Sequence[Argument] = ()) -> str:
-    """Return the shell command that repeats this campaign."""
+    """Return the shell command that repeats this campaign, with ``more`` flags at its end."""
     fields = {"env": overrides.env, "seed": overrides.seed, "time_limit": overrides.time_limit}
-    given = arguments({field: value for field, value in fields.items() if value is not None})
+    flags = arguments({field: value for field, value in fields.items() if value is not None})
     if overrides.seeds is not None:
-        given.append(Argument("--seeds", str(overrides.seeds)))
-    given += [Argument("--group", name) for name in overrides.groups]
+        flags.append(Argument("--seeds", str(overrides.seeds)))
+    flags += [Argument("--group", name) for name in overrides.groups]
     if str(store) != DEFAULT_STORE:
-        given.append(Argument("--store", str(store)))
-    return command_line(["run", str(campaign)], [*given, *more])
+        flags.append(Argument("--store", str(store)))
+    return command_line(["run", str(campaign)], [*flags, *more])
 
 
-def _limit(seconds: float | None) -> float | None:
-    if seconds is not None and not 0 < seconds <= 86400:
-        raise UsageError("run: --time-limit: expected more than 0 and at most 86400 seconds")
-    return seconds
+def _check_time_limit(seconds: float | None) -> None:
+    if seconds is not None and not 0 < seconds <= TIME_LIMIT_S_MAX:
+        raise UsageError(f"run: --time-limit: expected more than 0 and at most {TIME_LIMIT_S_MAX} seconds")
 
 
-def _size(planned: int, baseline: int, retries: int) -> str:
+def _describe_size(planned: int, baseline: int, reruns: int) -> str:
     """Format a campaign's run counts, e.g. ``20 runs + 2 without faults as a baseline``."""
     parts = [count(planned, "run")]
     if baseline:
         parts.append(f"{baseline} without faults as a baseline")
-    if retries:
-        parts.append(f"up to {count(retries, 'rerun')} of known failures")
+    if reruns:
+        parts.append(f"up to {count(reruns, 'rerun')} of known failures")
     return " + ".join(parts)
 
 
-def _seeds(planned: list[Planned]) -> str:
+def _describe_seeds(planned: Sequence[Planned]) -> str:
     seeds = sorted({run.spec.seed for run in planned})
     return f"seeds {seeds[0]}..{seeds[-1]}" if len(seeds) > 1 else f"seed {seeds[0]}"

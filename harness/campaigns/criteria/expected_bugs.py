@@ -1,6 +1,6 @@
 """Determines whether a campaign caught the bugs that it was expected to catch, and with which seeds.
 
-Each planted bug lists the ``checker:anomaly`` pairs (*signs*) that must all appear (``nodes/bugs.py``). For a
+Each planted bug lists the signatures (``checker:anomaly``) that must all appear (``nodes/bugs.py``). For a
 configuration that is expected to fail without a planted bug, any invalid run is enough.
 """
 
@@ -27,32 +27,33 @@ class Hunt(msgspec.Struct):
     caught: bool
     seeds: dict[str, int | None]
     others: tuple[str, ...] = ()
-    """the anomalies that its runs showed besides the expected ones"""
+    """Its runs showed these signatures besides the expected ones."""
     needs_no_fault: bool = False
-    """whether every run that failed as expected did so without its faults too"""
+    """Every run that failed as expected did so without its faults too."""
 
 
 def hunts(entries: Iterable[Entry]) -> list[Hunt]:
     """Return one result for each matrix cell that is expected to fail, in plan order."""
     cells: dict[int, list[Entry]] = {}
-    for entry in sorted(entries, key=lambda e: e.number):
+    for entry in sorted(entries, key=lambda entry: entry.number):
         if entry.expect == "invalid":
             cells.setdefault(entry.cell, []).append(entry)
-    return [_hunt(cell, members) for cell, members in cells.items()]
+    return [_result_of_cell(cell, runs) for cell, runs in cells.items()]
 
 
-def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
-    head = members[0]
-    seeds: dict[str, int | None] = dict.fromkeys(head.wanted)
-    for entry in members:
+def _result_of_cell(cell: int, runs: Sequence[Entry]) -> Hunt:
+    first = runs[0]
+    seeds: dict[str, int | None] = dict.fromkeys(first.wanted)
+    for entry in runs:
         for signature in entry.caught_by:
             if seeds.get(signature) is None:
                 seeds[signature] = entry.seed
-    caught = any(entry.caught for entry in members) and None not in seeds.values()
-    name = f"{head.group}: {head.bug or head.system}".removeprefix(": ")
-    others = sorted({signature for entry in members for signature in entry.anomalies} - seeds.keys())
-    needs_no_fault = caught and all(entry.needs_no_fault for entry in members if entry.caught)
-    return Hunt(cell, name, head.bug, len(members), caught, seeds, tuple(others), needs_no_fault)
+    caught = any(entry.caught for entry in runs) and None not in seeds.values()
+    subject = first.bug or first.system
+    name = f"{first.group}: {subject}" if first.group else subject
+    others = sorted({signature for entry in runs for signature in entry.anomalies} - seeds.keys())
+    needs_no_fault = caught and all(entry.needs_no_fault for entry in runs if entry.caught)
+    return Hunt(cell, name, first.bug, len(runs), caught, seeds, tuple(others), needs_no_fault)
 
 
 def describe(hunt: Hunt) -> str:
@@ -67,5 +68,6 @@ def describe(hunt: Hunt) -> str:
         return f"{text}, but also without faults" if hunt.needs_no_fault else text
     if not missing:
         return f"{hunt.name} not caught in {runs}"
-    found = ", ".join(filter(None, (seen, *hunt.others)))
-    return f"{hunt.name}: {missing} not found in {runs}" + (f" (found {found})" if found else "")
+    text = f"{hunt.name}: {missing} not found in {runs}"
+    found = [seen, *hunt.others] if seen else hunt.others
+    return f"{text} (found {', '.join(found)})" if found else text

@@ -19,21 +19,21 @@ class SharedMachine:
         self.limit = limit
         self._highest = 0
         self.is_closed = False
-        """whether no further run is of any use"""
+        """Once the machine is closed, no further run is of any use."""
         self.has_guests = False
-        """whether there has been any"""
+        """This stays true once there has been a guest."""
         self.on_wait: Callable[[float], None] = lambda _seconds: None
-        """is told, in the campaign's thread, for how long guests have left it without any cluster"""
+        """The campaign's thread calls this with the seconds for which guests have left it without any cluster."""
         self._changed = Condition()
         self._vacancy: Future[None] = Future()
         self._reserved: list[float] = []
         self._waiting: list[tuple[object, int]] = []
-        """the guests in the order of their arrival, each with its number of clusters"""
+        """The waiting guests are in the order of their arrival, each with its number of clusters."""
         self.guests = 0
-        """how many clusters the guests have"""
+        """The guests are running this many clusters."""
         self._of_campaign = 0
         self._is_taken = False
-        """whether the campaign has, or waits to have, the machine for a single run"""
+        """The campaign has, or waits to have, the machine for a single run."""
 
     @property
     def capacity(self) -> int:
@@ -101,14 +101,16 @@ class SharedMachine:
     def admit(self, running: int, limit: int) -> bool:
         """Count one more cluster of the campaign if it fits beside those ``running``. Without any, wait for that."""
         with self._changed:
-            self.limit, self._highest = limit, max(limit, self._highest)
+            self.limit = limit
+            self._highest = max(limit, self._highest)
             self.count(running)
             if not (running or self._has_room()):
                 began = time.monotonic()
                 self._changed.wait_for(lambda: self.is_closed or self._has_room())
                 self.on_wait(time.monotonic() - began)
             is_admitted = self._has_room() and not self.is_closed
-            self._of_campaign += is_admitted
+            if is_admitted:
+                self._of_campaign += 1
             return is_admitted
 
     def count(self, running: int) -> None:

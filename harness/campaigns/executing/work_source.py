@@ -30,15 +30,15 @@ class WorkSource:
     """Supplies work once a campaign's plan is exhausted. This one has none, and sets no time limit."""
 
     clusters: SideBySide | None = None
-    """decides how many real clusters run at once, instead of the campaign"""
+    """If this is set, it decides how many real clusters run at once, instead of the campaign."""
     real_base: RunSpec | None = None
-    """the base of its runs, if they need real clusters"""
+    """If the generated runs need real clusters, they are variations of these settings."""
     simulated_jobs = 0
-    """the most simulated jobs that it supplies"""
+    """It supplies at most this many simulated jobs."""
     seeds: tuple[int, ...] = ()
-    """those of its first and its latest run"""
+    """These are the seeds of its first and its latest run."""
     overtime_s = 0.0
-    """by how much the rerun that confirms a failure may exceed ``within_s``"""
+    """The rerun that confirms a failure may exceed ``within_s`` by this much."""
     examines_up_to_s = 0.0
     """It repeats failed runs of up to this length itself, so a starved one needs no rerun in isolation."""
 

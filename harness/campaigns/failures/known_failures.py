@@ -1,12 +1,12 @@
 """Stores the failures found by earlier campaigns, each with a minimal reproducer that later campaigns run first.
 
-Each failure has a folder ``store/known/<system>/<anomaly signature>/`` containing ``run.yaml``, ``schedule.yaml``,
+Each failure has a directory ``store/known/<system>/<anomaly signature>/`` containing ``run.yaml``, ``schedule.yaml``,
 ``test_shrunk.py`` and ``known.json``.
 
 A failure is retried only if some run of the campaign uses the same ``config`` and ``image`` as the original run. This
 comparison ignores settings that a hunt randomizes, unless the campaign sets them explicitly.
 
-A recurring failure counts toward the gate only if the campaign *covers* it. A campaign covers a failure if one of its
+A recurring failure fails a campaign only if the campaign *covers* it. A campaign covers a failure if one of its
 runs is expected to be valid and has the same system and workload. That run must also include all the fault types,
 checkers and options of the shrunk failure, except the number of keys, which shrinking lowers. A hunt covers every
 failure that it could have generated itself.
@@ -44,11 +44,12 @@ from harness.storage.shrunk import read_shrunk
 from harness.storage.store import RUN_FILE, Store, slug, write_atomic
 
 PLACE = "known"
+"""This names the store's directory of known failures, and the group and directory of their reruns in a campaign."""
 KNOWN_FILE = "known.json"
 FIRST = -1_000_000
 """The number of the first run that tries a known failure. The next ones count downwards: -1,000,001 and so on."""
 KNOWN_MAX = 20
-"""how many failures of one system are kept; those that no longer show are dropped first, then the oldest"""
+"""This many failures of one system are kept. Those that no longer recur are dropped first, then the oldest."""
 
 
 class Known(msgspec.Struct, kw_only=True):
@@ -67,7 +68,7 @@ class Known(msgspec.Struct, kw_only=True):
 
     @property
     def failure(self) -> Identity:
-        """What tells it from other failures. One that an earlier release stored matches all with its sign."""
+        """What tells it from other failures. One that an earlier release stored matches all with its signature."""
         return self.identity or Identity(self.sign)
 
 
@@ -80,24 +81,28 @@ class KnownFailure(msgspec.Struct, kw_only=True):
 
 
 def _title(spec: RunSpec) -> str:
-    return _named(spec.bin or spec.system, spec.bug)
+    return _system_title(spec.bin or spec.system, spec.bug)
 
 
-def _named(system: str, bug: str | None, programs: Container[str] = ()) -> str:
+def _system_title(system: str, bug: str | None, programs: Container[str] = ()) -> str:
     """Name a system by its file name, unless it already is the campaign's name for one of its ``programs``."""
     name = system if system in programs else Path(system).name
     return f"{name} with {bug}" if bug else name
 
 
-def _folder(store: Store, spec: RunSpec, identity: Identity) -> tuple[Path, KnownFailure | None]:
-    """Return the folder for a failure, and the failure that is in it. Other settings get a folder of their own."""
+def _directory_for(store: Store, spec: RunSpec, identity: Identity) -> tuple[Path, KnownFailure | None]:
+    """Return the directory for a failure, and the failure that is already in it. Other settings get a new one."""
     taken = {store.root / PLACE / failure.name: failure for failure in failures(store)}
-    first = store.root / PLACE / slug(_title(spec)) / slug(identity.sign)
-    folders = [first, *(first.with_name(f"{first.name}.{n}") for n in range(2, len(taken) + 2))]
-    for folder, failure in taken.items():
+    for directory, failure in taken.items():
         if failure.known.failure.matches(identity) and _same_subject(spec, failure.spec):
-            return folder, failure
-    return next(folder for folder in folders if folder not in taken), None
+            return directory, failure
+    preferred = store.root / PLACE / slug(_title(spec)) / slug(identity.sign)
+    directory = preferred
+    suffix = 1
+    while directory in taken:
+        suffix += 1
+        directory = preferred.with_name(f"{preferred.name}.{suffix}")
+    return directory, None
 
 
 def failures(store: Store) -> Iterator[KnownFailure]:
@@ -124,14 +129,15 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
 
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
-    """Return whether ``spec`` has ``failure``'s system and workload, and all its families, checkers and options."""
+    """Return whether ``spec`` has ``failure``'s system and workload, and its fault types, checkers and options."""
     shrinkable = tuple(f"workload.{name}=" for name in KEY_OPTIONS)
+    required_options = {option for option in settings(failure) if not option.startswith(shrinkable)}
     return (
         same_system(spec, failure)
         and spec.workload == failure.workload
         and families(failure) <= families(spec)
         and set(failure.checkers) <= set(spec.checkers)
-        and {one for one in settings(failure) if not one.startswith(shrinkable)} <= set(settings(spec))
+        and required_options <= set(settings(spec))
     )
 
 
@@ -153,14 +159,17 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[KnownFailure]:
     known = list(failures(store))
     if not known:
         return []
-    places = {
-        msgspec.json.encode([s.system, s.bin, s.args, s.bug, s.version, s.upgrade_from, s.env, _config(s)]): s
-        for s in specs
-    }.values()
-    return [failure for failure in known if any(_replays(spec, failure.spec) for spec in places)]
+    # Most runs differ only in what does not matter here, so one of each setup is enough.
+    spec_by_setup = {}
+    for spec in specs:
+        system = [spec.system, spec.bin, spec.args, spec.bug, spec.version, spec.upgrade_from]
+        spec_by_setup[msgspec.json.encode([system, spec.env, _config(spec)])] = spec
+    return [
+        failure for failure in known if any(_can_rerun(spec, failure.spec) for spec in spec_by_setup.values())
+    ]
 
 
-def _replays(spec: RunSpec, failure: RunSpec) -> bool:
+def _can_rerun(spec: RunSpec, failure: RunSpec) -> bool:
     theirs = _config(failure)
     return (
         _same_subject(spec, failure)
@@ -192,23 +201,28 @@ def tries(known: Sequence[KnownFailure]) -> list[Planned]:
     """Plan the runs that try to reproduce known failures. Once one reproduces, its other attempts are skipped."""
     return [
         Planned(
-            FIRST - REPEATS * number - repeat,
-            -1 - number,
-            PLACE,
-            "invalid",
-            attempt(one.spec, repeat),
-            [one.known.sign],
+            number=FIRST - REPEATS * index - repeat,
+            cell=_rerun_cell(index),
+            group=PLACE,
+            expect="invalid",
+            spec=attempt(failure.spec, repeat),
+            signs=[failure.known.sign],
         )
-        for number, one in enumerate(known)
-        for repeat in range(_attempts(one.spec))
+        for index, failure in enumerate(known)
+        for repeat in range(_attempts(failure.spec))
     ]
+
+
+def _rerun_cell(index: int) -> int:
+    """Return the cell of a known failure's reruns. It is negative, so that no planned run has it."""
+    return -1 - index
 
 
 def recurrences(
     known: Sequence[KnownFailure],
     entries: Iterable[Entry],
     runs: Iterable[Entry],
-    asked: Callable[[RunSpec], bool],
+    is_covered: Callable[[RunSpec], bool],
     now: str,
     programs: Mapping[str, str] = {},
 ) -> list[Recurrence]:
@@ -216,63 +230,62 @@ def recurrences(
 
     ``programs`` has the campaign's name for each ``bin``.
     """
-    tried: dict[int, list[Entry]] = {}
+    reruns_by_cell: dict[int, list[Entry]] = {}
     for entry in entries:
-        tried.setdefault(-1 - entry.cell, []).append(entry)
+        reruns_by_cell.setdefault(entry.cell, []).append(entry)
     kinds = _kinds(runs)
-    new = list(kinds)
-    found = []
-    for number, one in enumerate(known):
-        made = tried.get(number, [])
-        own = next((entry for entry in made if entry.caught and not _shows_another(entry, one)), None)
-        masking = [entry for entry in made if entry.caught and _shows_another(entry, one)]
-        system = programs.get(one.spec.bin or "") or one.spec.bin or one.spec.system
-        title = _named(system, one.spec.bug, programs.values())
-        same = [kind for kind in kinds if _is_known(kind, one, title, programs.values())]
-        new = [kind for kind in new if kind not in same]
-        shown = same[0].example if same else None
-        outcome = Recurrence(
+    new_kinds = list(kinds)
+    statuses = []
+    for index, failure in enumerate(known):
+        reruns = reruns_by_cell.get(_rerun_cell(index), [])
+        reproducing = [rerun for rerun in reruns if rerun.caught and not _shows_another(rerun, failure)]
+        masking = [rerun for rerun in reruns if rerun.caught and _shows_another(rerun, failure)]
+        system = programs.get(failure.spec.bin or "") or failure.spec.bin or failure.spec.system
+        title = _system_title(system, failure.spec.bug, programs.values())
+        same_kinds = [kind for kind in kinds if _is_known(kind, failure, title, programs.values())]
+        new_kinds = [kind for kind in new_kinds if kind not in same_kinds]
+        showing = [*reproducing, *(kind.example for kind in same_kinds)]
+        status = Recurrence(
             state="again",
-            name=one.name,
-            sign=one.known.sign,
-            description=str(one.known.failure),
+            name=failure.name,
+            sign=failure.known.sign,
+            description=str(failure.known.failure),
             system=title,
-            workload=one.spec.workload,
-            since=one.known.found,
-            counts=asked(one.spec),
-            folder=next((run.folder for run in (own, shown) if run is not None), ""),
+            workload=failure.spec.workload,
+            since=failure.known.found,
+            counts=is_covered(failure.spec),
+            folder=showing[0].folder if showing else "",
         )
-        if not outcome.folder:
-            judged = any(not (entry.failed or entry.refused) for entry in made)
-            outcome.state = "gone" if judged and not masking else "untried"
-            outcome.since = one.known.gone or now
-        found.append(outcome)
-        found += [
-            replace(_new(entry, programs.values()), name=one.name, counts=outcome.counts)
-            for entry in masking[:1]
-        ]
-    return [*found, *(_new(kind.example, programs.values()) for kind in new)]
+        if not status.folder:
+            was_checked = any(not rerun.has_error for rerun in reruns)
+            status.state = "gone" if was_checked and not masking else "untried"
+            status.since = failure.known.gone or now
+        statuses.append(status)
+        if masking:
+            other_failure = _new_recurrence(masking[0], programs.values())
+            statuses.append(replace(other_failure, name=failure.name, counts=status.counts))
+    return [*statuses, *(_new_recurrence(kind.example, programs.values()) for kind in new_kinds)]
 
 
-def _shows_another(attempt: Entry, failure: KnownFailure) -> bool:
-    """Return whether an attempt has the anomaly of a known failure, but with other requests or another error."""
+def _shows_another(rerun: Entry, failure: KnownFailure) -> bool:
+    """Return whether a rerun has the anomaly of a known failure, but with other requests or another error."""
     known = failure.known
-    return any(known.sign in one.signs and one.contradicts(known.failure) for one in attempt.failures)
+    return any(known.sign in shown.signs and shown.contradicts(known.failure) for shown in rerun.failures)
 
 
 def _is_known(kind: Distinct, failure: KnownFailure, title: str, programs: Container[str]) -> bool:
     run = kind.example
-    return _named(run.system, run.bug, programs) == title and any(
-        map(failure.known.failure.matches, kind.forms)
-    )
+    if _system_title(run.system, run.bug, programs) != title:
+        return False
+    return any(failure.known.failure.matches(form) for form in kind.forms)
 
 
-def _new(run: Entry, programs: Container[str]) -> Recurrence:
+def _new_recurrence(run: Entry, programs: Container[str]) -> Recurrence:
     return Recurrence(
         state="new",
         sign=run.sign,
         description=str(run.failures[0]),
-        system=_named(run.system, run.bug, programs),
+        system=_system_title(run.system, run.bug, programs),
         workload=run.workload,
         folder=run.folder,
     )
@@ -296,40 +309,47 @@ def remember(
     store: Store, campaign: Path, runs: Sequence[Entry], outcomes: Sequence[Recurrence], now: str
 ) -> None:
     """Save a campaign's new failures (minimised, if available), and whether each known one still reproduces."""
-    seen = {one.name: one for one in outcomes if one.state != "new"}
+    status_by_name = {status.name: status for status in outcomes if status.state != "new"}
     for failure in failures(store):
-        one = seen.get(failure.name)
-        if one is not None and one.state != "untried":
-            showed = one.state == "again" and one.folder.startswith(f"{PLACE}/")
-            failure.known.gone = "" if showed else one.since if one.state == "gone" else now
-            write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
+        status = status_by_name.get(failure.name)
+        if status is None or status.state == "untried":
+            continue
+        if status.state == "gone":
+            failure.known.gone = status.since
+        elif status.folder.startswith(f"{PLACE}/"):
+            failure.known.gone = ""
+        else:
+            # Only a planned run showed it. Marking the stored reproducer as gone lets that run replace it below.
+            failure.known.gone = now
+        write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
     found = [(campaign / run.folder, run.failures[0]) for run in first_of_each_kind(runs)]
     # Those that shrinking met come last, so that a minimized run of the same failure is preferred.
     found += [other for directory, _ in found for other in other_failures(directory)]
     for directory, identity in found:
         with suppress(OSError, UsageError):  # skip runs whose files were deleted
-            _keep(store, directory, identity, now)
+            _store_failure(store, directory, identity, now)
 
 
-def _keep(store: Store, run: Path, identity: Identity, now: str) -> None:
+def _store_failure(store: Store, run: Path, identity: Identity, now: str) -> None:
     smallest = shrunk_directory(run, identity)
     shrunk = read_shrunk(smallest)
     source, signature = (run, identity.sign) if shrunk is None else (smallest, shrunk.sign)
     spec = as_played(load_spec(source)[0], source)
-    folder, old = _folder(store, spec, identity)
+    directory, old = _directory_for(store, spec, identity)
     if old is not None and not old.known.gone:
         return
     repeats = _attempts(spec)
     found = now if old is None else old.known.found
-    folder.mkdir(parents=True, exist_ok=True)
-    write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec.stored()))
-    shutil.copyfile(source / SCHEDULE_FILE, folder / SCHEDULE_FILE)
-    write_atomic(folder / TEST_FILE, regression(spec, signature, repeats))
+    directory.mkdir(parents=True, exist_ok=True)
+    write_atomic(directory / RUN_FILE, msgspec.yaml.encode(spec.stored()))
+    shutil.copyfile(source / SCHEDULE_FILE, directory / SCHEDULE_FILE)
+    write_atomic(directory / TEST_FILE, regression(spec, signature, repeats))
     write_atomic(
-        folder / KNOWN_FILE,
+        directory / KNOWN_FILE,
         msgspec.json.encode(Known(sign=signature, found=found, repeats=repeats, identity=identity)),
     )
-    kept = [f for f in failures(store) if same_system(f.spec, spec)]
-    kept.sort(key=lambda f: (not f.known.gone, f.known.found))
-    for failure in kept[: max(0, len(kept) - KNOWN_MAX)]:
+    kept = [failure for failure in failures(store) if same_system(failure.spec, spec)]
+    kept.sort(key=lambda failure: (not failure.known.gone, failure.known.found))
+    excess = max(0, len(kept) - KNOWN_MAX)
+    for failure in kept[:excess]:
         shutil.rmtree(store.root / PLACE / failure.name)

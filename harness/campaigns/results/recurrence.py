@@ -17,16 +17,17 @@ class Recurrence(msgspec.Struct, kw_only=True):
 
     state: Literal["again", "gone", "new", "untried"]
     sign: str
+    """This is the failure's signature, as ``checker:anomaly``."""
     system: str
     workload: str
     since: str = ""
     counts: bool = True
     folder: str = ""
-    """the folder of the run that shows the failure, relative to the campaign's folder"""
+    """The run in this directory, which is relative to the campaign's, shows the failure."""
     name: str = ""
-    """the name of a known failure in the store; for a new failure, that of the one whose reproducer met it"""
+    """A known failure has this name in the store. A new one is named only if a known one's rerun showed it."""
     description: str = ""
-    """the sign with what else tells the failure from others, such as its error"""
+    """This is the signature together with what else tells the failure from others, such as its error."""
 
     @property
     def line(self) -> str:
@@ -37,9 +38,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
             "new": "new",
             "untried": "could not be retried",
         }[self.state]
-        aside = (
-            ""
-            if self.counts
-            else "; not counted, because this campaign does not require that configuration to pass"
-        )
-        return f"{words}: {self.description or self.sign} ({self.system}, {self.workload}){aside}"
+        line = f"{words}: {self.description or self.sign} ({self.system}, {self.workload})"
+        if not self.counts:
+            line += "; not counted, because this campaign does not require that configuration to pass"
+        return line
