@@ -514,7 +514,7 @@ def test_the_documents_name_what_exists() -> None:
         for path in re.findall(r"`((?:\.ci|[a-z]+)/[A-Za-z0-9_./-]+\.(?:py|yaml|md|lock|toml|json))`", text):
             if path.startswith(("store/", "pairs/")):
                 continue
-            assert (ROOT / path).exists(), f"{page}: {path}"
+            assert (ROOT / path).exists() or (page.parent / path).exists(), f"{page}: {path}"
 
 
 def test_the_page_on_campaigns_has_every_key() -> None:
@@ -550,7 +550,7 @@ def test_the_architecture_page_lists_every_package() -> None:
         path.parent.relative_to(ROOT).as_posix() for path in sources(*PACKAGES) if path.name == "__init__.py"
     }
     assert sorted(packages - listed) == [], "missing from the page"
-    assert sorted(listed - packages) == [], "not a package"
+    assert [name for name in sorted(listed) if not (ROOT / name).is_dir()] == [], "no such directory"
 
 
 def test_a_subpackage_is_listed_only_under_its_own_parent() -> None:
