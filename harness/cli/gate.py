@@ -6,7 +6,7 @@ import os
 import secrets
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
 from traceback import extract_tb
@@ -43,23 +43,38 @@ from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
     from harness.gating.results.decision import Decision
+    from harness.gating.results.minimum_work import MinimumWork
     from harness.gating.scope import GateScope
     from harness.gating.versions.dask_versions import Remote
     from harness.planning.spec import RunSpec
 
 
 PROTOCOL_MINUTES = 3.0
+"""This is the default of ``--minutes`` for a protocol."""
+RANDOM_SEEDS = 2**32
+"""Without ``--seed``, the gate draws a seed below this number."""
 REAL_FIELDS = (
-    *("bin", "args", "checks", "checkers", "promises", "env", "nodes"),
-    *("recovery_s", "time_limit", "rate", "concurrency", "op_timeout"),
+    "bin",
+    "args",
+    "checks",
+    "checkers",
+    "promises",
+    "env",
+    "nodes",
+    "recovery_s",
+    "time_limit",
+    "rate",
+    "concurrency",
+    "op_timeout",
 )
-"""the fields that can be stated for the runs of a real system"""
+"""The gate has a flag for each of these fields of a run. They apply only to real systems."""
 HELP = {
     "env": "Where a client file's nodes run: `process` (default), `docker` or `vm`.",
     "nodes": "Number of nodes (default: chosen for each run).",
     "time_limit": "Duration of each run's workload in seconds (default: chosen for each run).",
     "rate": "Operations per second (default: chosen for each run).",
 }
+"""This help text replaces the usual one of a field's flag."""
 
 
 def register(app: typer.Typer) -> None:
@@ -92,7 +107,7 @@ def gate(
     ] = None,
     seed: Annotated[
         int | None,
-        typer.Option(min=0, max=1 << 62, help="Seed of the first run (default: random).", metavar="N"),
+        typer.Option(min=0, max=2**62, help="Seed of the first run (default: random).", metavar="N"),
     ] = None,
     tolerance: Annotated[
         list[str] | None,
@@ -139,196 +154,172 @@ def gate(
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
+    # These imports come late, because they are slow, and fail if the change has broken a built-in protocol.
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
     from harness.gating.gate import ChangeGate  # noqa: PLC0415
     from harness.gating.real.versions.subject import Choices  # noqa: PLC0415
-    from harness.gating.recording import recorded  # noqa: PLC0415
     from harness.gating.results import diff  # noqa: PLC0415
-    from harness.gating.results.decision import Decision  # noqa: PLC0415
-    from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork  # noqa: PLC0415
+    from harness.gating.results.decision import SHORT_HASH_LENGTH  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
     from harness.hunting.orchestration import listed_names  # noqa: PLC0415
-    from harness.planning import versions  # noqa: PLC0415
-    from splitbrain_io.errors import check_output  # noqa: PLC0415 (after the arguments)
+    from splitbrain_io.errors import check_output  # noqa: PLC0415
 
+    # Check the arguments.
     tolerances = parse_tolerances(tolerance or [])
-    copies = [(path, flag) for path, flag in ((junit, "--junit"), (summary, "--summary")) if path is not None]
-    for path, flag in copies:
-        check_output(path, flag)
-    fields = {
-        name: value for name, value in stated_fields("gate", flags).items() if value != {} and name != "seed"
-    }
-    of_real = arguments(fields) + _arguments(
+    if junit is not None:
+        check_output(junit, "--junit")
+    if summary is not None:
+        check_output(summary, "--summary")
+    fields = _run_fields(flags)
+    real_arguments = arguments(fields) + _as_arguments(
         build=build, workload=workload, nemesis=nemesis, clusters=clusters, min_fault_runs=min_fault_runs
     )
     fields["options"] = parse_pairs(option or [], "gate: --option")
-    specs = _systems(system or [], fields)
-    if of_real and any(spec.simulated for spec in specs):
-        raise UsageError(
-            f"gate: {of_real[0][0]} applies only to a client file, an adapter, --bin or a Compose file"
-        )
-    limits = listed_names("--workload", workload), listed_names("--nemesis", nemesis)
-    outputs = [path.resolve() for path in (store, junit, summary) if path]
-    choices = Choices(frozenset(fields), *limits, clusters, minutes, min_runs, min_fault_runs)
+    specs = _resolve_systems(system or [], fields)
+    if real_arguments and any(spec.simulated for spec in specs):
+        flag = real_arguments[0].flag
+        raise UsageError(f"gate: {flag} applies only to a client file, an adapter, --bin or a Compose file")
+    choices = Choices(
+        stated=frozenset(fields),
+        workloads=listed_names("--workload", workload),
+        nemesis=listed_names("--nemesis", nemesis),
+        clusters=clusters,
+        minutes=minutes,
+        min_runs=min_runs,
+        min_fault_runs=min_fault_runs,
+    )
+
+    # Find the systems that the change affects. The gate's own output is no part of the change.
+    outputs = [path.resolve() for path in (store, junit, summary) if path is not None]
     with _progress("reading the change") as note:
         scope = scope_of(base, specs, build, choices, outputs, note)
-    remote = _remote(dask, jobs, scope, outputs)
-    seed = secrets.randbelow(1 << 32) if seed is None else seed
-    given = [
-        *_arguments(base=scope.commit[:10] or base, system=system, tolerance=tolerance),
-        *of_real,
+    remote = _dask_workers(dask, jobs, scope, outputs)
+
+    # Record and announce what is compared, and the command that repeats it.
+    if seed is None:
+        seed = secrets.randbelow(RANDOM_SEEDS)
+    short_commit = scope.commit[:SHORT_HASH_LENGTH]
+    repeat_arguments = [
+        *_as_arguments(base=short_commit or base, system=system, tolerance=tolerance),
+        *real_arguments,
         *arguments({"options": fields["options"]}),
-        *_arguments(minutes=minutes and f"{minutes:g}", min_runs=min_runs, seed=seed),
+        *_as_arguments(minutes=minutes, min_runs=min_runs, seed=seed),
     ]
-    given += [
-        Argument(flag) for flag, on in (("--require-tested", require_tested), ("--strict", strict)) if on
-    ]
-    root, commit = scope.change.root, scope.commit
-    decision = Decision(
-        ref=printable(base),
-        base=commit,
-        head=commit and versions.commit_of(root, "HEAD"),
-        is_dirty=bool(commit) and _is_dirty(root, outputs),
-        command=command_line(["gate"], given, joined=True),
-        skipped=scope.skipped,
-        is_strict=strict,
-    )
-    where = open_store(store)
-    directory = _new_directory(where, commit or slug(Path(base).name), seed)
+    if require_tested:
+        repeat_arguments.append(Argument("--require-tested"))
+    if strict:
+        repeat_arguments.append(Argument("--strict"))
+    decision = _decision_without_answers(base, scope, outputs, repeat_arguments, is_strict=strict)
+    run_store = open_store(store)
+    base_name = scope.commit or slug(Path(base).name)
+    directory = _new_gate_directory(run_store, base_name[:SHORT_HASH_LENGTH], seed)
     record_change(directory, decision.versions)
-    say(f"{decision.versions} Seed {seed}.")
-    if scope.names:
-        detail(f"affected: {', '.join(scope.names)}; again: {decision.command}")
-    if scope.protocols:
-        say_if_uncompiled()
-    jobs = jobs or os.cpu_count() or 1
-    budget = minutes or PROTOCOL_MINUTES
-    decision.minutes = max([budget, *(subject.seconds / 60 for subject in scope.subjects)])
-    runs = PROTOCOL_RUNS if min_runs is None else min_runs
-    floor = MinimumWork(
-        runs, budget_s=60 * budget, requires_runs=min_runs is not None or budget >= PROTOCOL_MINUTES
-    )
-    with remote.cluster if remote else nullcontext(), _progress("loading both versions") as note:
-        asking = ChangeGate(
-            scope.change,
-            commit,
-            floor,
-            seed,
-            jobs,
-            tolerances,
-            require_tested,
-            where,
-            directory,
-            note,
-            remote,
-            decision.ref,
+    _announce(decision, scope, seed)
+
+    # Ask the questions.
+    protocol_minutes = minutes or PROTOCOL_MINUTES
+    subject_minutes = [subject.seconds / 60 for subject in scope.subjects]
+    decision.minutes = max([protocol_minutes, *subject_minutes])
+    dask_connection = nullcontext() if remote is None else remote.cluster
+    with dask_connection, _progress("loading both versions") as note:
+        change_gate = ChangeGate(
+            change=scope.change,
+            base=scope.commit,
+            minimum=_minimum_work_of_protocol(protocol_minutes, min_runs),
+            seed=seed,
+            jobs=jobs or os.cpu_count() or 1,
+            tolerances=tolerances,
+            require_tested=require_tested,
+            store=run_store,
+            directory=directory,
+            note=note,
+            remote=remote,
+            ref=decision.ref,
         )
-        files = ResultFiles("gate", junit, summary)
-        with recorded(scope, outputs, directory), _reporting_if_interrupted(directory, files):
-            decision.sections = asking.run(scope.protocols, scope.subjects)
-    if commit:
-        findings = (finding for section in decision.sections for finding in section.answer.findings)
+        result_files = ResultFiles("gate", junit, summary)
+        with (
+            _saving_for_replay(scope, outputs, directory),
+            _reporting_if_interrupted(directory, result_files),
+        ):
+            decision.sections = change_gate.run(scope.protocols, scope.subjects)
+
+    # Report the decision.
+    if scope.commit:
+        findings = [finding for section in decision.sections for finding in section.answer.findings]
         decision.diff = diff.of_change(scope.change, outputs, findings)
-    _report(decision, directory, copies)
+    report = _write_reports(decision, directory, junit, summary)
+    _print_decision(decision, report)
     if open_report:
-        open_in_browser(directory / "report.html")
+        open_in_browser(report)
     return VERDICT_CODES[decision.verdict]
-
-
-def _is_dirty(root: Path, outputs: Sequence[Path]) -> bool:
-    """Return whether anything but the gate's own files is uncommitted."""
-    from harness.planning.versions import git  # noqa: PLC0415
-
-    own = [f":(exclude,literal){path}" for path in outputs if path.is_file() and path.is_relative_to(root)]
-    return bool(git(root, "--no-optional-locks", "status", "--porcelain", "--", ".", *own))
-
-
-@contextmanager
-def _reporting_if_interrupted(directory: Path, files: ResultFiles) -> Iterator[None]:
-    """After Ctrl-C, write the report of each hunt so far. Their failures may be the base's too."""
-    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
-    from harness.campaigns.output.markdown_summary import escaped  # noqa: PLC0415
-
-    try:
-        yield
-    except KeyboardInterrupt:
-        hunts = sorted({state.resolve().parent for state in directory.glob(f"**/hunt-*/*/{CAMPAIGN_FILE}")})
-        pages = [short_path(campaign_report(hunt)) for hunt in hunts]
-        lines = [f"report of the runs so far: {page}" for page in pages]
-        files.interrupt_with(b"", "".join(f"- {escaped(line)}\n" for line in lines))
-        for line in lines:
-            say(line)
-        raise
-
-
-@contextmanager
-def _progress(first: str) -> Iterator[Callable[[str], None]]:
-    """Yield a function that shows what the gate is doing. With ``--verbose``, every line stays."""
-    with status_line(first) as show:
-        yield say if is_verbose() else show
-
-
-def _remote(
-    scheduler: str | None, jobs: int | None, scope: GateScope, outputs: Sequence[Path]
-) -> Remote | None:
-    """Connect to a Dask scheduler, if one was given. Raises UsageError."""
-    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415
-    from harness.gating.versions.dask_versions import Remote  # noqa: PLC0415
-
-    if scheduler is None:
-        return None
-    if not scope.commit:
-        raise UsageError(
-            "gate: --dask needs a commit as the base, from which each worker builds both versions"
-        )
-    cluster = DaskCluster(scheduler, jobs)
-    cluster.remedy = ""
-    return Remote(cluster, scope.change, scope.commit, outputs, say)
-
-
-def _arguments(**values: object) -> list[Argument]:
-    """Return the arguments for those flags that have a value, or a list of values."""
-    lists = {name: value if isinstance(value, list) else [value] for name, value in values.items()}
-    return [
-        Argument(f"--{name.replace('_', '-')}", str(one))
-        for name, each in lists.items()
-        for one in each
-        if one is not None
-    ]
-
-
-def _report(decision: Decision, directory: Path, copies: Sequence[tuple[Path, str]]) -> None:
-    """Write and print the decision. ``copies`` are further files, each with the flag that named it."""
-    from harness.gating.output import reports, terminal  # noqa: PLC0415
-
-    page = reports.write(decision, directory)
-    for path, flag in copies:
-        write_atomic(path, reports.junit(decision) if flag == "--junit" else reports.markdown(decision))
-    for section in decision.sections:
-        for text in reports.console_lines(section):
-            detail(text)
-    if os.environ.get("GITHUB_ACTIONS") == "true":
-        sys.stdout.writelines(f"{line}\n" for line in reports.github_annotations(decision))
-    for line in terminal.lines(decision, short_path(page)):
-        say(*line)
 
 
 def _import_protocols() -> None:
     """Import the built-in protocols, which the change may have broken. Raises UsageError."""
     try:
         import_module("nodes.systems")
-    except Exception as e:
-        frame = extract_tb(e.__traceback__)[-1]
-        where = "" if isinstance(e, SyntaxError) else f" ({frame.filename}:{frame.lineno})"
-        raise UsageError(one_line(f"gate: a protocol does not load: {type(e).__name__}: {e}{where}")) from e
+    except Exception as error:
+        message = f"gate: a protocol does not load: {type(error).__name__}: {error}"
+        if not isinstance(error, SyntaxError):  # The message of a SyntaxError already has its location.
+            innermost_frame = extract_tb(error.__traceback__)[-1]
+            message += f" ({innermost_frame.filename}:{innermost_frame.lineno})"
+        raise UsageError(one_line(message)) from error
 
 
-def _systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
-    """Return the systems that are named, or else the built-in protocols. Raises UsageError."""
+def _run_fields(flags: dict[str, Any]) -> dict[str, Any]:
+    """Return the fields of a run that the flags set. The seed is left out, because each run gets its own."""
+    stated = stated_fields("gate", flags)
+    return {name: value for name, value in stated.items() if name != "seed" and value != {}}
+
+
+def _as_arguments(**values: object) -> list[Argument]:
+    """Return command-line arguments for these values. None gives no argument, and a list gives one for each item."""
+    result = []
+    for name, value in values.items():
+        if value is None:
+            continue
+        flag = "--" + name.replace("_", "-")
+        items = value if isinstance(value, list) else [value]
+        for item in items:
+            text = f"{item:g}" if isinstance(item, float) else str(item)
+            result.append(Argument(flag, text))
+    return result
+
+
+def _resolve_systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
+    """Return a spec for ``--bin``, for each named system, or else for each built-in protocol. Raises UsageError."""
     from harness.planning.fields import HUNT, PYTHON, resolve, resolve_with_system  # noqa: PLC0415
     from harness.planning.options import warn_of_unused  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
+    _check_system_flags(names, fields)
+    if not Path.cwd().is_relative_to(ROOT):
+        # The gate imports the user's files, and must leave no __pycache__ in their working tree.
+        sys.dont_write_bytecode = True
+        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+    if "bin" in fields:
+        program_name = slug(Path(fields["bin"]).stem)
+        return [resolve({**fields, "name": program_name}, HUNT, "gate")]
+
+    specs = []
+    for name in dict.fromkeys(names or SYSTEMS):
+        system_fields = {**fields, "system": name, "name": slug(Path(name).stem)}
+        spec, system = resolve_with_system(system_fields, PYTHON, "gate")
+        if not system.can_simulate:
+            specs.append(resolve(system_fields, HUNT, "gate"))
+        elif _is_in_repository(spec, is_named=bool(names)):
+            specs.append(replace(spec, env="sim"))
+    real_names = [spec.name for spec in specs if not spec.simulated]
+    if len(set(real_names)) < len(real_names):
+        raise UsageError("gate: --system: two files have the same name; run a gate for each")
+    # The gate also starts a protocol's real processes, which use options that the simulator does not.
+    protocols_as_processes = [replace(spec, env="process") for spec in specs if spec.simulated]
+    warn_of_unused(specs + protocols_as_processes)
+    return specs
+
+
+def _check_system_flags(names: Sequence[str], fields: dict[str, Any]) -> None:
+    """Raise UsageError if the flags that choose the system and its environment do not suit a gate."""
     if "bin" in fields and names:
         raise UsageError("gate: --bin and --system are mutually exclusive")
     if "args" in fields and "bin" not in fields:
@@ -336,36 +327,20 @@ def _systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
     traits = traits_of(fields.get("env", ""))
     if traits.is_simulated or traits.has_remote_hosts:
         raise UsageError(f"gate: --env: expected `process`, `docker` or `vm`, got {fields['env']!r}")
-    if not Path.cwd().is_relative_to(
-        ROOT
-    ):  # files are imported from the working tree, which must stay as it is
-        sys.dont_write_bytecode = True
-        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    if "bin" in fields:
-        return [resolve({**fields, "name": slug(Path(fields["bin"]).stem)}, HUNT, "gate")]
-    specs = []
-    for name in dict.fromkeys(names or SYSTEMS):
-        stated = {**fields, "system": name, "name": slug(Path(name).stem)}
-        spec, sut = resolve_with_system(stated, PYTHON, "gate")
-        if not sut.can_simulate:
-            specs.append(resolve(stated, HUNT, "gate"))
-        elif _is_in_repository(spec, is_named=bool(names)):
-            specs.append(replace(spec, env="sim"))
-    real = [spec.name for spec in specs if not spec.simulated]
-    if len(set(real)) < len(real):
-        raise UsageError("gate: --system: two files have the same name; run a gate for each")
-    # The gate also starts a protocol's real processes, which use options that the simulator does not.
-    warn_of_unused([*specs, *(replace(spec, env="process") for spec in specs if spec.simulated)])
-    return specs
 
 
 def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
-    """Return whether a protocol's source is in this repository. Raises UsageError if it has to be."""
+    """Return whether a protocol's source is in the current repository.
+
+    ``is_named`` says that ``--system`` names the protocol. Raises UsageError if a named protocol is elsewhere, or if
+    none is named outside Splitbrain's own repository.
+    """
     from harness.planning import versions  # noqa: PLC0415
 
     root = versions.repository_of(Path.cwd())
     if root != ROOT and not is_named:
-        if (root / "harness" / "gating").is_dir():
+        is_clone_of_splitbrain = (root / "harness" / "gating").is_dir()
+        if is_clone_of_splitbrain:
             raise UsageError(
                 f"gate: this command is installed from {ROOT}; to test this clone, run `make gate`"
             )
@@ -379,7 +354,142 @@ def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
     return is_inside
 
 
-def _new_directory(store: Store, commit: str, seed: int) -> Path:
-    """Create the gate's directory. If that creates the store, git is told to ignore it."""
+@contextmanager
+def _progress(first_line: str) -> Iterator[Callable[[str], None]]:
+    """Yield a function that shows what the gate is doing. Each line replaces the last, except with ``--verbose``."""
+    with status_line(first_line) as show:
+        yield say if is_verbose() else show
+
+
+def _dask_workers(
+    scheduler: str | None, jobs: int | None, scope: GateScope, outputs: Sequence[Path]
+) -> Remote | None:
+    """Return the workers of the Dask scheduler at this address, or None without an address. Raises UsageError."""
+    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415
+    from harness.gating.versions.dask_versions import Remote  # noqa: PLC0415
+
+    if scheduler is None:
+        return None
+    if not scope.commit:
+        raise UsageError(
+            "gate: --dask needs a commit as the base, from which each worker builds both versions"
+        )
+    cluster = DaskCluster(scheduler, jobs)
+    cluster.remedy = ""  # The usual advice after a lost connection is to resume, which a gate cannot do.
+    return Remote(cluster, scope.change, scope.commit, outputs, say)
+
+
+def _decision_without_answers(
+    ref: str, scope: GateScope, outputs: Sequence[Path], repeat_arguments: list[Argument], *, is_strict: bool
+) -> Decision:
+    """Return a decision that so far says only what is compared, and how to repeat the gate."""
+    from harness.gating.results.decision import Decision  # noqa: PLC0415
+    from harness.planning.versions import commit_of  # noqa: PLC0415
+
+    head = ""
+    is_dirty = False
+    if scope.commit:
+        head = commit_of(scope.change.root, "HEAD")
+        is_dirty = _has_uncommitted_changes(scope.change.root, outputs)
+    return Decision(
+        ref=printable(ref),
+        base=scope.commit,
+        head=head,
+        is_dirty=is_dirty,
+        command=command_line(["gate"], repeat_arguments, joined=True),
+        skipped=scope.skipped,
+        is_strict=is_strict,
+    )
+
+
+def _has_uncommitted_changes(root: Path, outputs: Sequence[Path]) -> bool:
+    """Return whether anything is uncommitted, apart from the gate's own ``outputs``."""
+    from harness.planning.versions import git  # noqa: PLC0415
+
+    own_files = [path for path in outputs if path.is_file() and path.is_relative_to(root)]
+    exclusions = [f":(exclude,literal){path}" for path in own_files]
+    status = git(root, "--no-optional-locks", "status", "--porcelain", "--", ".", *exclusions)
+    return bool(status)
+
+
+def _new_gate_directory(store: Store, base_name: str, seed: int) -> Path:
+    """Create the directory for the gate's results. If that creates the store, git is told to ignore the store."""
     create_root(store.root)
-    return Store(store.root / GATES).new(commit[:10], seed)
+    return Store(store.root / GATES).new(base_name, seed)
+
+
+def _announce(decision: Decision, scope: GateScope, seed: int) -> None:
+    say(f"{decision.versions} Seed {seed}.")
+    if scope.names:
+        detail(f"affected: {', '.join(scope.names)}; again: {decision.command}")
+    if scope.protocols:
+        say_if_uncompiled()
+
+
+def _minimum_work_of_protocol(minutes: float, min_runs: int | None) -> MinimumWork:
+    """Return how many runs a protocol needs. The default is not required if the user has shortened the budget."""
+    from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork  # noqa: PLC0415
+
+    budget_s = 60 * minutes
+    if min_runs is not None:
+        return MinimumWork(runs=min_runs, budget_s=budget_s, requires_runs=True)
+    has_full_budget = minutes >= PROTOCOL_MINUTES
+    return MinimumWork(runs=PROTOCOL_RUNS, budget_s=budget_s, requires_runs=has_full_budget)
+
+
+def _saving_for_replay(
+    scope: GateScope, outputs: Sequence[Path], directory: Path
+) -> AbstractContextManager[None]:
+    """Return a context that saves both versions, if the base is a commit and any system will be run."""
+    from harness.gating.versions.saving import saving_versions  # noqa: PLC0415
+
+    if not scope.commit or not scope.names:
+        return nullcontext()
+    return saving_versions(scope.change, scope.commit, scope.builds, outputs, directory)
+
+
+@contextmanager
+def _reporting_if_interrupted(directory: Path, result_files: ResultFiles) -> Iterator[None]:
+    """After Ctrl-C, write the report of each hunt so far. The failures in these may be the base's too."""
+    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
+    from harness.campaigns.output.markdown_summary import escaped  # noqa: PLC0415
+
+    try:
+        yield
+    except KeyboardInterrupt:
+        campaign_files = directory.glob(f"**/hunt-*/*/{CAMPAIGN_FILE}")
+        hunt_directories = sorted({file.resolve().parent for file in campaign_files})
+        pages = [short_path(campaign_report(hunt_directory)) for hunt_directory in hunt_directories]
+        lines = [f"report of the runs so far: {page}" for page in pages]
+        junit_xml = b""
+        markdown = "".join(f"- {escaped(line)}\n" for line in lines)
+        result_files.interrupt_with(junit_xml, markdown)
+        for line in lines:
+            say(line)
+        raise
+
+
+def _write_reports(decision: Decision, directory: Path, junit: Path | None, summary: Path | None) -> Path:
+    """Write the gate's files, and those that ``--junit`` and ``--summary`` name. Return the HTML report's path."""
+    from harness.gating.output import reports  # noqa: PLC0415
+
+    report = reports.write(decision, directory)
+    if junit is not None:
+        write_atomic(junit, reports.junit(decision))
+    if summary is not None:
+        write_atomic(summary, reports.markdown(decision))
+    return report
+
+
+def _print_decision(decision: Decision, report: Path) -> None:
+    """Print the whole answers with ``--verbose``, the annotations in GitHub Actions, and always the summary."""
+    from harness.gating.output import reports, terminal  # noqa: PLC0415
+
+    for section in decision.sections:
+        for text in reports.console_lines(section):
+            detail(text)
+    if os.environ.get("GITHUB_ACTIONS") == "true":
+        for annotation in reports.github_annotations(decision):
+            sys.stdout.write(f"{annotation}\n")
+    for line in terminal.lines(decision, short_path(report)):
+        say(line.text, line.style)

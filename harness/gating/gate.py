@@ -1,4 +1,7 @@
-"""Finds the protocols that a change can affect, and asks the gate's questions about each within its budget."""
+"""Finds the protocols that a change can affect, and asks the gate's questions about each within its time budget.
+
+The questions about a real system are in real/questions.py.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,8 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -18,7 +21,7 @@ import msgspec
 from harness.campaigns.dask.project_copies import Copies
 from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
-from harness.gating.answers import Answer, Inquiry, merge_by_cause, numbered_lines
+from harness.gating.answers import Answer, Inquiry, SourceRange, merge_by_cause, numbered_lines
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.subject import Subject
 from harness.gating.results import skipped
@@ -54,185 +57,203 @@ from harness.storage.store import Store, slug
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 
-DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.4
-"""the most that these questions take of a protocol's budget; the hunt gets all the rest"""
+DEPLOYMENT_SHARE = 0.2
+"""The upgrade tests take at most this share of a protocol's time budget."""
+PERFORMANCE_SHARE = 0.4
+"""The comparison of costs takes at most this share of a protocol's time budget."""
+HUNT_SHARE = 1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE
+"""Hunting gets at least this share of a protocol's time budget, and also the time that other questions leave."""
 BASE_CHECKS_SHARE = 0.6
-"""the share of the hunt's time that runs under the base's checks, if the change edits them"""
-OF_A_PROTOCOL = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
+"""If the change edits the checks, this share of the time for hunting goes to a hunt with the base's checks."""
+PROTOCOL_QUESTIONS = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
+"""The gate asks these questions about each protocol, and reports them in this order."""
 
 
 @dataclass(frozen=True)
-class Affected:
-    """A protocol and the edits that can affect it."""
+class AffectedProtocol:
+    """A protocol and the edits that can affect it. Its host is the program that runs it as a real node."""
 
     spec: RunSpec
     edits: list[Edit]
-    """those in the code that a simulation runs"""
+    """These edits are in code that a simulation runs."""
     host_changed: bool
-    """whether code has changed that runs only in real nodes, or that two versions in a simulation share"""
+    """This is true if only real nodes can compare some edit: one to the host, or to code that both versions share."""
     is_new: bool = False
-    """whether the base lacks the protocol's file"""
+    """This is true if the base lacks the protocol's file."""
     host_edits: Sequence[Edit] = ()
-    """those in the code that only real nodes run"""
+    """These edits are in code that only real nodes run."""
     generator_inputs: Sequence[Path] = ()
-    """the changed files from which modules are generated that both versions share"""
+    """These changed files are the sources of generated modules, which both versions share."""
 
     @property
     def name(self) -> str:
-        """A word for the protocol, in reports and in the lines that accept a finding."""
+        """The protocol's name in reports and in splitbrain-accepted.txt."""
         system = under_test(self.spec)
         return slug(system.name)
 
     @property
     def data_files(self) -> list[str]:
-        """The changed requirements, and the files that are no code. The base may use the working tree's."""
-        edits = (edit for edit in self.edits if Path(edit.file) not in self.generator_inputs)
+        """The changed lists of requirements and data files. The base's runs may use their new content."""
+        edits = [edit for edit in self.edits if Path(edit.file) not in self.generator_inputs]
         return [edit.file for edit in edits if edit.is_requirement or not edit.file.endswith(".py")]
 
     @property
-    def shares_edits(self) -> bool:
-        """Whether the base's simulated runs would execute changed code too."""
-        shared = {ROOT.joinpath(*name.split(".")) for name in versions.SHARED}
-        return any(Path(edit.file).with_suffix("") in shared for edit in self.edits)
-
-    @property
     def base_is_complete(self) -> bool:
-        """Whether the base's runs use nothing that the change edits."""
-        return not (self.shares_edits or self.data_files or self.generator_inputs)
+        """Whether the base's simulated runs use nothing that the change edits."""
+        return not (_edits_shared_module(self.edits) or self.data_files or self.generator_inputs)
 
 
-def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
-    """Yield those of the protocols that the change can affect. Raises UsageError if one imports a copy of it."""
-    host_edits = change.edits(change.files_of(HOST)) if change.root == ROOT else []
+def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[AffectedProtocol]:
+    """Yield the protocols that the change can affect.
+
+    Raises UsageError if a protocol imports an installed copy of a changed file in place of the working tree's.
+    """
+    all_host_edits = change.edits(change.files_of(HOST)) if change.root == ROOT else []
     for spec in specs:
         source = versions.source_of(spec)
         files = change.files_of(source)
         if not is_ours(source):
             isolation.reject_copies(change, files)
-        inputs = isolation.generator_inputs(change, files)
-        edits = change.edits({*files, *inputs})
-        only_real = [edit for edit in host_edits if spec.system in SYSTEMS and edit not in edits]
-        found = Affected(spec, edits, bool(only_real), not change.before(source), only_real, inputs)
-        if found.edits or found.host_changed:
-            yield replace(found, host_changed=found.host_changed or found.shares_edits)
+        generator_inputs = isolation.generator_inputs(change, files)
+        edits = change.edits({*files, *generator_inputs})
+        is_built_in = spec.system in SYSTEMS
+        host_edits = [edit for edit in all_host_edits if edit not in edits] if is_built_in else []
+        if edits or host_edits:
+            yield AffectedProtocol(
+                spec,
+                edits,
+                host_changed=bool(host_edits) or _edits_shared_module(edits),
+                is_new=not change.before(source),
+                host_edits=host_edits,
+                generator_inputs=generator_inputs,
+            )
+
+
+def _edits_shared_module(edits: Sequence[Edit]) -> bool:
+    """Return whether an edit is in a module of Splitbrain that the simulator loads only once, for both versions."""
+    shared_modules = {ROOT.joinpath(*module_name.split(".")) for module_name in versions.SHARED}
+    return any(Path(edit.file).with_suffix("") in shared_modules for edit in edits)
 
 
 @dataclass
 class ChangeGate:
-    """Asks the questions. ``floor`` has the budget for each protocol, and ``directory`` receives the runs."""
+    """Asks the questions about a change, one system after the other, and collects the answers."""
 
     change: Change
     base: str
-    floor: MinimumWork
+    """This is the base's commit. It is empty if the base is a directory or an image."""
+    minimum: MinimumWork
+    """Each protocol has this time budget, and its hunt must make this many runs."""
     seed: int
     jobs: int
     tolerances: Mapping[str, float]
+    """This maps the name of a metric to the growth that ``--tolerance`` allows it."""
     require_tested: bool
+    """If this is true, a changed line that no run executed fails the gate."""
     store: Store
+    """A hunt first retries the known failures in this store, and adds the failures that it finds."""
     directory: Path
+    """The gate stores its runs in this directory."""
     note: Callable[[str], None]
+    """This function shows a line of progress."""
     remote: Remote | None = None
+    """With ``--dask``, the runs are made on these workers."""
     ref: str = "the base"
-    """the base as the user named it"""
+    """This is the base as the user named it."""
 
     def __post_init__(self) -> None:
-        self.seconds = self.floor.budget_s
-        self._accepting = acceptance.read_unexpired(self.change)
+        self._budget_s = self.minimum.budget_s
+        self._acceptances = acceptance.read_unexpired(self.change)
         self._sections: list[Section] = []
+        """These are the answers so far."""
         self._executed: set[Statement] = set()
-        self._risky: dict[Edit, None] = {}
-        """the edits to the code of nodes"""
+        """Some run has executed each of these changed statements."""
+        self._node_edits: list[Edit] = []
+        """These edits are in code that nodes run. Edits to checks and to planted bugs are left out."""
         self._reach = Reach(self.ref)
+        """This collects the evidence that the hunts exercised the change."""
         self._copies: Copies | None = None
-        self._has_bug = False
-        """whether a hunt has found a new failure"""
-        self._until = 0.0
-        """when the budgets of all protocols end"""
+        """With ``--dask``, these are the workers' copies of the current protocol."""
+        self._has_new_failure = False
+        self._deadline = 0.0
+        """The budgets of all protocols should end when ``time.monotonic`` reaches this value."""
 
-    def run(self, protocols: Sequence[Affected], subjects: Sequence[Subject] = ()) -> list[Section]:
+    def run(self, protocols: Sequence[AffectedProtocol], subjects: Sequence[Subject] = ()) -> list[Section]:
         """Return the answers about protocols and real systems. Raises UsageError if the base does not load."""
         for protocol in protocols:
-            if not protocol.is_new:
-                base = under_test(msgspec.structs.replace(protocol.spec, version=self._base_of(protocol)))
-                isolation.reject_shared(self.change, base)
-        for done, protocol in enumerate(protocols):
-            first, source = len(self._sections), versions.source_of(protocol.spec)
-            copying = (
-                self.remote.copies(self.change.files_of(source), source) if self.remote else nullcontext()
-            )
-            with copying as self._copies:
-                self._until = time.monotonic() + self.seconds * (len(protocols) - done)
-                self._ask_about(protocol)
-            self._sections[first:] = sorted(
-                self._sections[first:], key=lambda one: OF_A_PROTOCOL.index(one.question)
-            )
+            self._check_base_is_isolated(protocol)
+        for index, protocol in enumerate(protocols):
+            with self._copy_to_workers(protocol) as copies:
+                self._copies = copies
+                protocols_left = len(protocols) - index
+                self._deadline = time.monotonic() + self._budget_s * protocols_left
+                self._ask_about_protocol(protocol)
         if protocols:
-            self._ask_whether_noticed(protocols, has_real_nodes=any(one.is_runtime for one in subjects))
-        elif self.base and (answer := base_checks.without_protocols(self.change)):
-            self._add(Section("", CHECKED, answer))
+            is_runtime_tested = any(subject.is_runtime for subject in subjects)
+            self._ask_whether_exercised(protocols, is_runtime_tested=is_runtime_tested)
+        elif self.base:
+            self._list_edited_checkers()
         for subject in subjects:
             self._ask_on_real_clusters(subject)
         agree_on_budget(self._sections)
         return self._sections
 
-    def _ask_on_real_clusters(self, subject: Subject) -> None:
-        name = subject.spec.name
-        if subject.is_runtime and not self._may_pass():
-            self._add(Section(name, CORRECT, skipped.after_failure()))
+    def _check_base_is_isolated(self, protocol: AffectedProtocol) -> None:
+        """Raise UsageError if the base's version does not load, or loads changed code from the working tree."""
+        if protocol.is_new:
             return
-        questions = RealQuestions(
-            subject, self.seed, self.directory / name, self._accepting, self.note, self.remote
-        )
-        for section in questions.ask(self.tolerances, require_tested=self.require_tested):
-            self._add(section)
+        base_spec = msgspec.structs.replace(protocol.spec, version=self._base_commit_of(protocol))
+        isolation.reject_shared(self.change, under_test(base_spec))
 
-    def _base_of(self, protocol: Affected) -> str:
-        return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
+    def _copy_to_workers(self, protocol: AffectedProtocol) -> AbstractContextManager[Copies | None]:
+        """Return a context in which the Dask workers, if there are any, have both versions of the protocol."""
+        if self.remote is None:
+            return nullcontext()
+        source = versions.source_of(protocol.spec)
+        return self.remote.copies(self.change.files_of(source), source)
 
-    def _ask_whether_noticed(self, protocols: Sequence[Affected], *, has_real_nodes: bool) -> None:
-        if not self._may_pass():
-            self._add(Section("", NOTICED, skipped.after_failure()))
-            return
-        if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
-            answer = untested.answer(
-                changed, self._executed, required=self.require_tested, risky=[*self._risky]
-            )
-            self._reach.add_to(answer, self._executed)
-        else:
-            answer = skipped.not_simulated()
-        if not has_real_nodes:
-            skipped.add_host_edits(
-                answer, [e for one in protocols for e in one.host_edits if e not in changed]
-            )
-        self._add(Section("", NOTICED, answer))
-
-    def _ask_about(self, protocol: Affected) -> None:
-        if self._has_bug:
-            for question in OF_A_PROTOCOL:
+    def _ask_about_protocol(self, protocol: AffectedProtocol) -> None:
+        earlier_count = len(self._sections)
+        if self._has_new_failure:
+            for question in PROTOCOL_QUESTIONS:
                 self._add(Section(protocol.name, question, skipped.after_failure()))
         elif protocol.edits:
-            self._simulate(protocol)
-        else:
-            self._compare(protocol)
-            self._ask_about_checks(protocol, self._checks_of(protocol), 0.0)
+            self._ask_in_simulation(protocol)
+        else:  # Only the host has changed.
+            self._ask_about_upgrades_and_costs(protocol)
+            self._ask_about_checks(protocol, self._base_checks_of(protocol), seconds=0.0)
             self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
+        # The answers arrive in another order than that in which they are reported.
+        new_sections = self._sections[earlier_count:]
+        new_sections.sort(key=lambda section: PROTOCOL_QUESTIONS.index(section.question))
+        self._sections[earlier_count:] = new_sections
 
-    def _simulate(self, protocol: Affected) -> None:
-        """Hunt first, because most bugs show early. The hunt goes on in the time that other questions leave."""
-        until = time.monotonic() + self.seconds
-        statements = untested.statements(protocol.edits)
+    def _ask_in_simulation(self, protocol: AffectedProtocol) -> None:
+        """Ask all questions about a protocol whose simulated code has changed.
+
+        The hunt has a first turn before the other questions, because most bugs show early. Its second turn gets the
+        time that they leave.
+        """
+        deadline = time.monotonic() + self._budget_s
+        changed_statements = untested.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
-        with seldom_collecting():  # syntax trees have many objects, and no cycles
-            of_nodes = selection.of_nodes(protocol.spec, protocol.edits)
-            sites = guiding_values.sites(self.change, of_nodes, files & selection.node_files(protocol.spec))
-            wanted = cases.of_change(self.change, of_nodes)
-        self._risky |= dict.fromkeys(of_nodes)
-        checks = self._checks_of(protocol)
-        own_share = 1 - BASE_CHECKS_SHARE if checks and checks.needs_runs else 1
-        with probing(statements, [case.trigger for case in wanted if case.trigger]) as probes:
-            probes.profile(sites)
-            first_s = self.seconds * FIRST_TURN_SHARE * own_share
-            inquiry = self._inquiry(protocol, CORRECT, first_s)
+        with seldom_collecting():  # Syntax trees have many objects, but no cycles for the collector to find.
+            node_edits = selection.of_nodes(protocol.spec, protocol.edits)
+            node_files = files & selection.node_files(protocol.spec)
+            # The hunt is guided by the values that expressions at these sites take.
+            guiding_sites = guiding_values.sites(self.change, node_edits, node_files)
+            # The runs should reach each of these cases, such as both outcomes of a changed condition.
+            wanted_cases = cases.of_change(self.change, node_edits)
+        self._node_edits += [edit for edit in node_edits if edit not in self._node_edits]
+        triggers = [case.trigger for case in wanted_cases if case.trigger]
+        checks = self._base_checks_of(protocol)
+        first_turn_s = self._budget_s * FIRST_TURN_SHARE
+        if checks is not None and checks.needs_runs:
+            first_turn_s *= 1 - BASE_CHECKS_SHARE
+
+        with probing(changed_statements, triggers) as probes:
+            probes.profile(guiding_sites)
+            inquiry = self._begin_question(protocol, CORRECT, first_turn_s)
             hunter = correctness.hunt(
                 inquiry,
                 self.store,
@@ -240,144 +261,220 @@ class ChangeGate:
                 is_new=protocol.is_new,
                 changed=protocol.edits,
             )
-            self._has_bug = hunter.new is not None
-            probes.profile([])  # it would add to the costs
-            self._compare(protocol)
-            probes.profile(sites)
-            least_s = self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE)
-            hunt_s = max(first_s + until - time.monotonic(), least_s)
-            hunt_s -= self._ask_about_checks(protocol, checks, hunt_s * BASE_CHECKS_SHARE)
-            began = time.monotonic() - hunter.hunted_s
-            if self._may_pass():
-                inquiry = self._inquiry(protocol, CORRECT, hunt_s - first_s)
-                hunter.resume(inquiry, self.floor)
+            self._has_new_failure = hunter.new_failure is not None
+
+            probes.profile([])  # Profiling would add to the measured costs.
+            self._ask_about_upgrades_and_costs(protocol)
+            probes.profile(guiding_sites)
+
+            left_s = deadline - time.monotonic()
+            hunting_s = max(first_turn_s + left_s, self._budget_s * HUNT_SHARE)
+            checks_took_s = self._ask_about_checks(protocol, checks, hunting_s * BASE_CHECKS_SHARE)
+            second_turn_s = hunting_s - checks_took_s - first_turn_s
+
+            first_turn_took_s = hunter.hunted_s
+            second_turn_began = time.monotonic()
+            if self._can_still_pass():
+                inquiry = self._begin_question(protocol, CORRECT, second_turn_s)
+                hunter.resume(inquiry, self.minimum)
+            self._has_new_failure = hunter.new_failure is not None
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
-        if hunter.new is None and not hunter.aborted and self._may_pass():
-            compared = Compared(protocol.name, of_nodes, wanted, differing_runs(inquiry, hunter))
+
+        if self._can_still_pass() and not hunter.aborted:
+            compared = Compared(protocol.name, node_edits, wanted_cases, differing_runs(inquiry, hunter))
             self._reach.add(compared, sightings)
-        self._has_bug = hunter.new is not None
-        if not (self._has_bug or self._executed.issuperset(statements)):
+        has_unexecuted_statements = not self._executed.issuperset(changed_statements)
+        if has_unexecuted_statements and not self._has_new_failure:
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
-        if not (self._has_bug or self._may_pass()):
-            skipped.add_early_end(answer)
-        if not (self._has_bug or has_invariants(under_test(protocol.spec))):
-            skipped.add_no_invariants(answer)
+        self._add_caveats_of_hunt(answer, protocol)
+        took_s = first_turn_took_s + (time.monotonic() - second_turn_began)
+        self._add(Section(protocol.name, CORRECT, answer, took_s))
+
+    def _add_caveats_of_hunt(self, answer: Answer, protocol: AffectedProtocol) -> None:
+        """Add to the answer of a hunt what the hunt could not check."""
+        if not self._has_new_failure:
+            if not self._can_still_pass():
+                skipped.add_early_end(answer)
+            if not has_invariants(under_test(protocol.spec)):
+                skipped.add_no_invariants(answer)
         skipped.add_data_files(answer, protocol.data_files)
         skipped.add_generator_inputs(answer, protocol.generator_inputs)
-        self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
 
-    def _checks_of(self, protocol: Affected) -> base_checks.BaseChecks | None:
+    def _ask_about_upgrades_and_costs(self, protocol: AffectedProtocol) -> None:
+        """Ask the two questions that compare the versions: whether the change can be deployed, and is no slower."""
+        if protocol.is_new or self._has_new_failure:
+            for question in (DEPLOYABLE, SLOWER):
+                answer = skipped.without_base() if protocol.is_new else skipped.after_failure()
+                self._add(Section(protocol.name, question, answer))
+            return
+
+        # If only the host has changed, no other question needs any time.
+        deployment_s = self._budget_s * DEPLOYMENT_SHARE if protocol.edits else self._budget_s
+        test_upgrades = partial(deployment.answer, host_changed=protocol.host_changed)
+        self._ask(protocol, DEPLOYABLE, deployment_s, test_upgrades)
+
+        if not self._can_still_pass():
+            self._add(Section(protocol.name, SLOWER, skipped.after_failure()))
+        elif not protocol.edits:
+            self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))
+        else:
+            compare_costs = partial(
+                performance.answer,
+                tolerances=self.tolerances,
+                changed=protocol.edits,
+                accepting=self._acceptances,
+            )
+            self._ask(protocol, SLOWER, self._budget_s * PERFORMANCE_SHARE, compare_costs)
+
+    def _base_checks_of(self, protocol: AffectedProtocol) -> base_checks.BaseChecks | None:
+        """Return the checks that the base has for a protocol, or None if it lacks the protocol."""
         if protocol.is_new:
             return None
-        return base_checks.BaseChecks(self.change, protocol.spec, self._base_of(protocol))
+        return base_checks.BaseChecks(self.change, protocol.spec, self._base_commit_of(protocol))
 
     def _ask_about_checks(
-        self, protocol: Affected, checks: base_checks.BaseChecks | None, seconds: float
+        self, protocol: AffectedProtocol, checks: base_checks.BaseChecks | None, seconds: float
     ) -> float:
-        """Ask whether the base's checks hold, and return how many of the ``seconds`` that took."""
+        """Ask whether the new code passes the base's checks, and return how many of the ``seconds`` that took."""
         began = time.monotonic()
         if checks is None:
             self._add(Section(protocol.name, CHECKED, skipped.without_base()))
-        elif checks.needs_runs and protocol.edits and self._may_pass():
-            hunt = partial(
+        elif checks.needs_runs and protocol.edits and self._can_still_pass():
+            hunt_with_base_checks = partial(
                 checks.hunted,
                 changed=protocol.edits,
                 store=self.store,
                 base_is_complete=protocol.base_is_complete,
             )
-            self._ask(protocol, CHECKED, seconds, hunt)
+            self._ask(protocol, CHECKED, seconds, hunt_with_base_checks)
         else:
             self._add(Section(protocol.name, CHECKED, checks.listed()))
         return min(seconds, time.monotonic() - began)
 
-    def _compare(self, protocol: Affected) -> None:
-        """Ask the questions about deployment and costs. Only real nodes can show a change to their host."""
-        if protocol.is_new or self._has_bug:
-            why = skipped.without_base if protocol.is_new else skipped.after_failure
-            for question in (DEPLOYABLE, SLOWER):
-                self._add(Section(protocol.name, question, why()))
+    def _ask_whether_exercised(
+        self, protocols: Sequence[AffectedProtocol], *, is_runtime_tested: bool
+    ) -> None:
+        """Ask, for all protocols together, whether their runs exercised the changed code.
+
+        ``is_runtime_tested`` says that real clusters will test the edits to the host.
+        """
+        if not self._can_still_pass():
+            self._add(Section("", NOTICED, skipped.after_failure()))
             return
-        can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
-        self._ask(
-            protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
-        )
-        if not self._may_pass():
-            self._add(Section(protocol.name, SLOWER, skipped.after_failure()))
-        elif protocol.edits:
-            is_slower = partial(
-                performance.answer,
-                tolerances=self.tolerances,
-                changed=protocol.edits,
-                accepting=self._accepting,
+        all_edits = [edit for protocol in protocols for edit in protocol.edits]
+        edits = list(dict.fromkeys(all_edits))
+        if edits:
+            answer = untested.answer(
+                edits, self._executed, required=self.require_tested, risky=self._node_edits
             )
-            self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
+            self._reach.add_to(answer, self._executed)
         else:
-            self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))
+            answer = skipped.not_simulated()
+        if not is_runtime_tested:
+            host_edits = [edit for protocol in protocols for edit in protocol.host_edits if edit not in edits]
+            skipped.add_host_edits(answer, host_edits)
+        self._add(Section("", NOTICED, answer))
+
+    def _list_edited_checkers(self) -> None:
+        """Report the edits to checkers in a change that affects no protocol."""
+        answer = base_checks.without_protocols(self.change)
+        if answer is not None:
+            self._add(Section("", CHECKED, answer))
+
+    def _ask_on_real_clusters(self, subject: Subject) -> None:
+        name = subject.spec.name
+        if subject.is_runtime and not self._can_still_pass():
+            self._add(Section(name, CORRECT, skipped.after_failure()))
+            return
+        questions = RealQuestions(
+            subject, self.seed, self.directory / name, self._acceptances, self.note, self.remote
+        )
+        for section in questions.ask(self.tolerances, require_tested=self.require_tested):
+            self._add(section)
 
     def _ask(
-        self, protocol: Affected, question: str, seconds: float, ask: Callable[[Inquiry], Answer]
+        self,
+        protocol: AffectedProtocol,
+        question: str,
+        seconds: float,
+        find_answer: Callable[[Inquiry], Answer],
     ) -> None:
+        """Give ``find_answer`` so many seconds for a question, and add its answer."""
         began = time.monotonic()
-        answer = ask(self._inquiry(protocol, question, seconds))
+        answer = find_answer(self._begin_question(protocol, question, seconds))
         self._add(Section(protocol.name, question, answer, time.monotonic() - began))
 
-    def _may_pass(self) -> bool:
-        return not self._has_bug and all(section.answer.verdict != "invalid" for section in self._sections)
-
-    def _inquiry(self, protocol: Affected, question: str, seconds: float) -> Inquiry:
-        left_s = max(seconds, self._until - time.monotonic())
-        self.note(
-            f"{protocol.name}: {STATEMENTS[question]}? (up to {max(0, seconds):.0f} s; about {left_text(left_s)})"
-        )
-        directory = self.directory / protocol.name / DIRECTORIES[question]
-        until = time.monotonic() + seconds
-        base = self._base_of(protocol)
+    def _begin_question(self, protocol: AffectedProtocol, question: str, seconds: float) -> Inquiry:
+        """Announce a question in a line of progress, and return its input."""
+        total_left_s = max(seconds, self._deadline - time.monotonic())
+        timing = f"up to {max(0, seconds):.0f} s; about {left_text(total_left_s)}"
+        self.note(f"{protocol.name}: {STATEMENTS[question]}? ({timing})")
         return Inquiry(
-            protocol.spec, base, self.seed, self.jobs, directory, until, self._indented, self._copies
+            spec=protocol.spec,
+            directory=self.directory / protocol.name / DIRECTORIES[question],
+            until=time.monotonic() + seconds,
+            base=self._base_commit_of(protocol),
+            seed=self.seed,
+            jobs=self.jobs,
+            note=self._note_indented,
+            copies=self._copies,
         )
 
-    def _indented(self, text: str) -> None:
+    def _note_indented(self, text: str) -> None:
         self.note(f"  {text}")
 
+    def _base_commit_of(self, protocol: AffectedProtocol) -> str:
+        """Return the base's commit. For a protocol in a submodule, it is a commit of that submodule."""
+        return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
+
+    def _can_still_pass(self) -> bool:
+        if self._has_new_failure:
+            return False
+        return all(section.answer.verdict != "invalid" for section in self._sections)
+
     def _add(self, section: Section) -> None:
-        """Add an answer, with its findings accepted where a line says so, and their files relative to the root."""
+        """Prepare the findings of a section for the reports, and add the section to the results."""
         for finding in section.answer.findings:
-            acceptance.accept(self._accepting, section.protocol, finding)
+            acceptance.accept(self._acceptances, section.protocol, finding)
             finding.source = numbered_lines(finding.places)
-            finding.places = [
-                msgspec.structs.replace(
-                    place, file=Path(os.path.relpath(place.file, self.change.root)).as_posix()
-                )
-                for place in finding.places
-            ]
+            finding.places = [self._relative_to_root(place) for place in finding.places]
         section.answer.findings = merge_by_cause(section.answer.findings)
         self._sections.append(section)
 
+    def _relative_to_root(self, place: SourceRange) -> SourceRange:
+        relative_path = Path(os.path.relpath(place.file, self.change.root))
+        return SourceRange(relative_path.as_posix(), place.first, place.last)
 
-def _executed_by_import(protocol: Affected, root: Path) -> set[Statement]:
-    """Return the changed statements that run while the protocol is imported, before any probe is in place."""
-    files = {edit.file for edit in protocol.edits}
-    lines: set[tuple[str, int]] = set()
+
+def _executed_by_import(protocol: AffectedProtocol, root: Path) -> set[Statement]:
+    """Return the changed statements in functions that run while the protocol is imported.
+
+    The probes miss them, because the import comes first. So the working tree is imported again, with a tracer.
+    """
+    changed_files = {edit.file for edit in protocol.edits}
+    executed_lines: set[tuple[str, int]] = set()
 
     def trace(frame: FrameType, _event: str, _argument: Any) -> Any:
-        if frame.f_code.co_filename not in files or frame.f_code.co_name == "<module>":
+        code = frame.f_code
+        if code.co_filename not in changed_files or code.co_name == "<module>":
             return None
-        lines.add((frame.f_code.co_filename, frame.f_lineno))
+        executed_lines.add((code.co_filename, frame.f_lineno))
         return trace
 
-    outer = sys.gettrace()
+    previous_tracer = sys.gettrace()
     sys.settrace(trace)
     try:
         under_test(msgspec.structs.replace(protocol.spec, version=str(root)))
     except UsageError:
         return set()
     finally:
-        sys.settrace(outer)
-    spans = ((edit.file, *span) for edit in protocol.edits for span in edit.statements)
-    return {
-        (file, first)
-        for file, first, last in spans
-        if any((file, n) in lines for n in range(first, last + 1))
-    }
+        sys.settrace(previous_tracer)
+
+    executed = set()
+    for edit in protocol.edits:
+        for first, last in edit.statements:
+            if any((edit.file, number) in executed_lines for number in range(first, last + 1)):
+                executed.add((edit.file, first))
+    return executed

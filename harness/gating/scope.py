@@ -1,4 +1,4 @@
-"""Finds the base that the user has named, and the systems that differ from it."""
+"""Finds the base that the user has named, and the systems that the change can affect."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.gating.gate import Affected, affected
+from harness.gating.gate import AffectedProtocol, affected_protocols
 from harness.gating.real.versions.subject import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions, with_ready_base
 from harness.gating.versions.builds import Build, Order, id_of_image
@@ -22,19 +22,26 @@ from splitbrain_io.platforms import is_linux
 
 @dataclass
 class GateScope:
-    """What a gate asks about. ``commit`` is empty if the base is a directory or an image."""
+    """The change that a gate examines, and the systems that it can affect."""
 
     change: Change
     commit: str = ""
-    protocols: list[Affected] = field(default_factory=list)
+    """This is the base's commit. It is empty if the base is a directory or an image."""
+    protocols: list[AffectedProtocol] = field(default_factory=list)
+    """The gate tests these systems in simulation."""
     subjects: list[Subject] = field(default_factory=list)
+    """The gate tests these systems on real clusters."""
     skipped: list[str] = field(default_factory=list)
-    """the changed files, if they are the reason why no real system is run"""
+    """If no real system is run because the changed files cannot affect one, these are the files."""
     builds: list[tuple[Order, Build]] = field(default_factory=list)
+    """Each build of a real system is listed with the order from which it was made."""
 
     @property
     def names(self) -> list[str]:
-        return [*(one.name for one in self.protocols), *(one.spec.name for one in self.subjects)]
+        """The names of all affected systems."""
+        protocol_names = [protocol.name for protocol in self.protocols]
+        subject_names = [subject.spec.name for subject in self.subjects]
+        return protocol_names + subject_names
 
 
 def scope_of(
@@ -45,51 +52,85 @@ def scope_of(
     outputs: Collection[Path],
     note: Callable[[str], None],
 ) -> GateScope:
-    """Compare the systems with ``base``, and build the real ones. ``outputs`` are no sources. Raises UsageError."""
+    """Find out which of the systems differ from ``base``, and build both versions of the real ones.
+
+    ``build`` is the command of ``--build``. ``outputs`` are the gate's own files, which are no part of the change.
+    ``note`` shows a line of progress. Raises UsageError.
+    """
     simulated = [spec for spec in specs if spec.simulated]
     real = [spec for spec in specs if not spec.simulated]
-    for name in versions.REPOSITORY_VARIABLES:  # else git would act on this repository from a node's copy
-        os.environ.pop(name, None)
+    # In a git hook, these variables would make git act on this repository even from inside a copy of it.
+    for variable in versions.REPOSITORY_VARIABLES:
+        os.environ.pop(variable, None)
+
     root = Path.cwd()
     try:
         root = versions.repository_of(root)
         versions.commit_of(root, base)
     except UsageError:
-        if simulated or not (ready := _ready(base, real[0])):
+        # The base is no commit. Only real systems can have a directory or an image in its place.
+        if simulated:
+            raise
+        prebuilt = _prebuilt_base(base, real[0])
+        if prebuilt is None:
             raise
         if build is not None:
             raise UsageError(f"gate: --build needs a commit as the base, but {base} is none") from None
-        subjects = [with_ready_base(spec, ready, choices) for spec in real]
-        return GateScope(Change(root, Path(os.devnull)), subjects=subjects)
+        subjects = [with_ready_base(spec, prebuilt, choices) for spec in real]
+        change_without_base_files = Change(root, tree=Path(os.devnull))
+        return GateScope(change_without_base_files, subjects=subjects)
+
     commit = common_commit(root, base)
-    versions.require_submodules(root, commit)
-    tree = versions.tree_of(root, commit)
-    renamed = {file: versions.former_file(root, tree, file) for file in map(versions.source_of, simulated)}
-    change = Change(root, tree, renamed)
-    scope = GateScope(change, commit, list(affected(change, simulated)))
-    hosted = _on_changed_runtime(scope.protocols)
-    if real or hosted:
-        files = ChangedFiles(change, outputs)
-        both = TwoVersions(change, commit, files, note)
-        if files.changed:
-            scope.subjects = [both.subject(spec, build, choices) for spec in real]
-        elif real:
-            scope.skipped = files.skipped
-        scope.subjects += [both.runtime(hosted, choices)] if hosted else []
-        scope.builds = both.all_builds
+    change = _change_since(commit, root, simulated)
+    scope = GateScope(change, commit, protocols=list(affected_protocols(change, simulated)))
+    runtime_spec = _protocol_for_runtime_test(scope.protocols)
+    if not real and runtime_spec is None:
+        return scope
+
+    files = ChangedFiles(change, outputs)
+    two_versions = TwoVersions(change, commit, files, note)
+    if files.changed:
+        scope.subjects = [two_versions.subject(spec, build, choices) for spec in real]
+    elif real:
+        scope.skipped = files.skipped
+    if runtime_spec is not None:
+        scope.subjects.append(two_versions.runtime(runtime_spec, choices))
+    scope.builds = two_versions.all_builds
     return scope
 
 
-def _on_changed_runtime(protocols: Sequence[Affected]) -> RunSpec | None:
-    """Return the first protocol whose real nodes can test a change to the runtime, which all of them share."""
-    changed = (one.spec for one in protocols if one.host_changed and not one.is_new)
-    return next(filter(is_built_in, changed), None) if is_linux() else None
+def _change_since(commit: str, root: Path, protocols: Sequence[RunSpec]) -> Change:
+    """Export the base's commit, and find each protocol's file in it. Raises UsageError."""
+    versions.require_submodules(root, commit)
+    tree = versions.tree_of(root, commit)
+    sources = [versions.source_of(spec) for spec in protocols]
+    renamed = {source: versions.former_file(root, tree, source) for source in sources}
+    return Change(root, tree, renamed)
 
 
-def _ready(base: str, spec: RunSpec) -> str:
-    """Return the directory or image that ``base`` names; empty if a directory is missing. Raises UsageError."""
-    if not spec.traits.has_containers or versions.is_stack(spec):
-        return str(Path(base).resolve()) if os.path.isdir(base) else ""  # noqa: PTH112 (never raises)
-    if not id_of_image(base):
-        raise UsageError(f"gate: --base: {base} is neither a commit nor a local image; fetch or pull it")
-    return base
+def _protocol_for_runtime_test(protocols: Sequence[AffectedProtocol]) -> RunSpec | None:
+    """Return a protocol whose real nodes can test a change to Splitbrain's runtime, or None if there is none.
+
+    All built-in protocols share the runtime, so one of them is enough.
+    """
+    if not is_linux():
+        return None
+    for protocol in protocols:
+        if protocol.host_changed and not protocol.is_new and is_built_in(protocol.spec):
+            return protocol.spec
+    return None
+
+
+def _prebuilt_base(base: str, spec: RunSpec) -> str | None:
+    """Return the image or directory that ``base`` names, depending on which of them the system needs.
+
+    Return None if the directory does not exist. Raises UsageError if the image does not.
+    """
+    needs_image = spec.traits.has_containers and not versions.is_stack(spec)
+    if needs_image:
+        if not id_of_image(base):
+            raise UsageError(f"gate: --base: {base} is neither a commit nor a local image; fetch or pull it")
+        return base
+    if not os.path.isdir(base):  # noqa: PTH112 (Path.is_dir raises an error for some names)
+        return None
+    return str(Path(base).resolve())

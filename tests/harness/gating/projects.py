@@ -113,6 +113,6 @@ def slowdown(monkeypatch):
 
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
-    hunter = Mock(scheduler=Mock(differing=0, runs=0), new=None, hunted_s=0)
+    hunter = Mock(scheduler=Mock(differing=0, runs=0), new_failure=None, hunted_s=0)
     monkeypatch.setattr(correctness, "hunt", lambda *_, **__: hunter)
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))

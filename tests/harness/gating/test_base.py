@@ -10,11 +10,11 @@ import msgspec
 import pytest
 
 from harness.gating.answers import Answer
-from harness.gating.gate import ChangeGate, affected
+from harness.gating.gate import ChangeGate, affected_protocols
 from harness.gating.results.decision import CHECKED, NOTICED, SLOWER, Decision
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.failures import base_checks
-from harness.gating.simulated.failures.repetitions import Origins
+from harness.gating.simulated.failures.repetitions import FailureOrigins
 from harness.gating.simulated.upgrades import deployment
 from harness.gating.versions import acceptance
 from harness.gating.versions.change import Change
@@ -89,9 +89,9 @@ def test_both_versions_share_a_generated_module(project):
     files = {".gitignore": "*_pb2.py\n", "wires/__init__.py": "", "wires/a_pb2.py": "X = 1", "a.proto": "old"}
     project.commit(f"from wires import a_pb2\n{CORRECT}", **files)
     assert described(RunSpec(system="protocol.py", version="main")).name == "primary"
-    assert not list(affected(change_of(project), [RunSpec(system="protocol.py")]))
+    assert not list(affected_protocols(change_of(project), [RunSpec(system="protocol.py")]))
     (project.root / "a.proto").write_text("new")
-    [found] = affected(change_of(project), [RunSpec(system="protocol.py")])
+    [found] = affected_protocols(change_of(project), [RunSpec(system="protocol.py")])
     assert found.generator_inputs == [project.root / "a.proto"]
 
 
@@ -231,7 +231,7 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
     copy_requirements(tmp_path)
     change = Change(ROOT, tmp_path)
     gate = ChangeGate(change, "", MinimumWork(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
-    answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
+    answers = {one.question: one.answer for one in gate.run(list(affected_protocols(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
     assert answers[NOTICED].weak
@@ -249,7 +249,7 @@ def test_a_decision_of_the_previous_release_opens():
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_withdrawn_promise_can_be_accepted(project, monkeypatch):
     # These stale reads break the remaining guarantees too, which would end the gate before the base's checks.
-    monkeypatch.setattr(Origins, "is_new", lambda _, spec, _sign: spec.checks_from is not None)
+    monkeypatch.setattr(FailureOrigins, "is_new", lambda _, spec, _sign: spec.checks_from is not None)
     stale = CORRECT.replace(
         "if self.id == self.primary:", "if self.id == self.primary or self.data.is_read(body):"
     )

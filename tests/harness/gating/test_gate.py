@@ -17,7 +17,7 @@ from harness.campaigns.defining.run_limits import Limits
 from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
 from harness.gating.answers import Answer
-from harness.gating.gate import affected
+from harness.gating.gate import affected_protocols
 from harness.gating.results.decision import DEPLOYABLE, SLOWER
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.failures import correctness
@@ -156,7 +156,7 @@ def test_the_base_has_its_own_copy_of_the_repositorys_other_modules(project, mon
     assert described(RunSpec(system="protocol.py")).name == "newer"
     assert described(RunSpec(system="protocol.py", version="main")).name == "old"
     change = Change(project.root, versions.tree_of(project.root, "main"))
-    [found] = affected(change, [RunSpec(system="protocol.py")])
+    [found] = affected_protocols(change, [RunSpec(system="protocol.py")])
     assert [edit.file for edit in found.edits] == [str(library / "__init__.py")]
 
 
@@ -263,7 +263,7 @@ def test_our_protocols_are_chosen_by_what_they_import(tmp_path, file, simulated,
     copy_requirements(tmp_path)
     with (tmp_path / file).open("a") as source:
         source.write("REMOVED = 1\n")
-    found = list(affected(Change(ROOT, tmp_path), [RunSpec(system=name) for name in SYSTEMS]))
+    found = list(affected_protocols(Change(ROOT, tmp_path), [RunSpec(system=name) for name in SYSTEMS]))
     assert {one.spec.system for one in found if one.edits} == simulated
     assert {one.spec.system for one in found if one.host_changed} == as_processes
 

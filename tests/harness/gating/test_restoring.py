@@ -16,11 +16,11 @@ import pytest
 from harness.cli.init_templates import FILES
 from harness.errors import UsageError
 from harness.gating.real.versions.subject import Choices
-from harness.gating.recording import recorded
 from harness.gating.results import diff
 from harness.gating.scope import scope_of
 from harness.gating.versions.change import Change
 from harness.gating.versions.restoring import restored
+from harness.gating.versions.saving import saving_versions
 from harness.planning.fields import HUNT, resolve
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -63,7 +63,7 @@ def record(build: str) -> Path:
     [subject] = scope.subjects
     spec = {"bin": "./kv", "env": "process", "version": subject.marked_version or subject.spec.version}
     spec |= {"upgrade_from": subject.base, "made_by": {"folder": str(Path.cwd())}}
-    with recorded(scope, [store], run.parent):
+    with saving_versions(scope.change, scope.commit, scope.builds, [store], run.parent):
         (run / "run.yaml").write_text(json.dumps(spec))
     return run.relative_to(Path.cwd())
 
@@ -241,7 +241,7 @@ def test_both_versions_in_containers_replay_on_a_laptop(ci, call, monkeypatch, f
     [subject], gate = scope.subjects, Path("store/gate/base/20270101T000000Z-1")
     gate.mkdir(parents=True)
     record_change(gate, "a change")
-    with recorded(scope, [store], gate):
+    with saving_versions(scope.change, scope.commit, scope.builds, [store], gate):
         describe(make_plan(subject.on_change(subject.spec)), gate / "change")
         describe(make_plan(subject.on_base(subject.spec)), gate / "base")
     move_to_a_laptop(ci, monkeypatch)

@@ -78,7 +78,7 @@ class BaseChecks:
         except (UsageError, HarnessError) as e:
             _add_misfit(answer, str(e))
             return answer
-        run = None if hunter.new is None else hunter.runner.folder / hunter.new.folder
+        run = None if hunter.new_failure is None else hunter.directory_of(hunter.new_failure)
         is_relaxed = run is not None and not _fails_own_checks(run)
         misfit = _misfit(run) if run and is_relaxed else ""
         entries = (entry for entry in hunter.runner.entries.values() if entry.number > FIRST)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -26,7 +25,7 @@ from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, findin
 from harness.gating.results.minimum_work import ExtraTime, MinimumWork
 from harness.gating.simulated.cause import explanation
 from harness.gating.simulated.failures.read_settings import read_settings
-from harness.gating.simulated.failures.repetitions import Origins
+from harness.gating.simulated.failures.repetitions import FailureOrigins
 from harness.gating.versions.edits import Edit
 from harness.hunting.display import HuntProgress
 from harness.hunting.orchestration import open_runner
@@ -37,6 +36,7 @@ from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
 from harness.limitations import LESS_LOAD, SEED, Effect, Kind, Limitation, having
 from harness.planning.random_settings import drawn_settings
+from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.inspection import record_blame, record_steps
@@ -47,18 +47,23 @@ from splitbrain_io.console import console, say
 from splitbrain_io.english import count, listing
 
 RUNS_MIN = 50
-"""with fewer valid runs than this, a hunt without a failure says too little even for a weak pass"""
+"""A hunt with fewer valid runs than this is inconclusive, however short its time budget was."""
 BATCH_S = 5.0
-"""below its floor, a hunt gets extra time once it has less than this"""
-DIFFERING_MIN, CPU_SHARE_MIN = 10, 0.5
-"""a pass is weak if fewer runs reached a difference from the base, or if the runs got less of their CPU time"""
-LONG_LIMITS = Limits(real_s=180)
-SHRINK_S, EXPLAIN_S = 12.0, 30.0
-"""the most time that a new failure takes after the hunt"""
+"""A batch of runs takes about this long. A hunt that lacks runs gets extra time once it has less than this left."""
+DIFFERING_MIN = 10
+"""A change counts as exercised if a node behaved differently from the base in at least this many runs."""
+CPU_SHARE_MIN = 0.5
+"""A pass is weak if the runs got less than this share of the CPU time that they asked for."""
+LONG_RUN_LIMITS = Limits(real_s=180)
+"""A long run that exceeds these limits is aborted."""
+SHRINK_S = 12.0
+"""A new failure is minimized for at most this many seconds."""
+EXPLAIN_S = 30.0
+"""The search for the edit that causes a new failure takes at most this many seconds."""
 
 
 class ChangeHunter:
-    """A hunt that ends at the first failure that the base does not have too."""
+    """A hunt in simulation that ends at the first failure which the change has introduced."""
 
     def __init__(
         self,
@@ -69,87 +74,129 @@ class ChangeHunter:
         is_new: bool,
         changed: Sequence[Edit] = (),
     ) -> None:
-        """Known failures come from ``store``.
+        """Prepare a hunt that first retries the known failures in ``store``, and favours the ``changed`` code.
 
-        Without ``base_is_complete``, every failure counts as new. With ``is_new``, the base lacks the protocol.
+        ``base_is_complete`` says that the base's runs use nothing that the change edits. ``is_new`` says that the
+        base lacks the protocol. Unless there is a complete base to compare with, every failure counts as new.
         """
         prepared = prepare(inquiry.spec, inquiry.until)
-        space = prepared.space
-        self.settings = read_settings(changed, open_settings(space))
-        """the settings that the change reads"""
-        focused = tuple(sorted(drawn_settings(space.system).intersection(self.settings)))
-        prepared = replace(prepared, space=replace(space, focused_settings=focused))
-        self.origins = Origins(inquiry.base, base_is_complete=base_is_complete and not is_new)
-        self.is_new = is_new
+        self.read_settings = read_settings(changed, open_settings(prepared.space))
+        """The changed code reads the protocol's settings with these names."""
+        focused_settings = drawn_settings(prepared.space.system).intersection(self.read_settings)
+        space = replace(prepared.space, focused_settings=tuple(sorted(focused_settings)))
+        prepared = replace(prepared, space=space)
+
+        self.origins = FailureOrigins(inquiry.base, base_is_complete=base_is_complete and not is_new)
         self.aborted = ""
-        """why a run was aborted, if one was"""
-        known = [
+        """If a run was aborted, this says which one and why."""
+        self.new_failure: Entry | None = None
+        """This is the first run with a failure that the change has introduced."""
+        self.old_failures: dict[str, Entry] = {}
+        """This maps each anomaly that the base has too to the first run that showed it."""
+
+        known_failures = [
             replace(failure, spec=replace(failure.spec, checks_from=inquiry.spec.checks_from))
-            for failure in of_systems(store, [prepared.space.base])
-            if failure.spec.simulated and not (failure.spec.version or failure.spec.upgrade_from)
+            for failure in of_systems(store, [space.base])
+            if _simulates_only_working_tree(failure.spec)
         ]
-        self.new: Entry | None = None
-        """the first run with a new failure"""
-        self.old: dict[str, Entry] = {}
-        """a run for each kind of failure that the base has too"""
         bounds = Bounds(inquiry.left_s(), first=True)
-        progress = QuietProgress(prepared.space, console(), bounds.seconds)
-        goal = Goal(None if is_new else inquiry.base, self.origins.is_new, self._stops)
+        progress = QuietProgress(space, console(), bounds.seconds)
+        base = None if is_new else inquiry.base
+        goal = Goal(base, is_wanted=self.origins.is_new, stops=self._record_result)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
-        self.runner = open_runner(self.scheduler, Store(inquiry.directory), known, LONG_LIMITS)
-        self.floor = MinimumWork()
+        """This counts the results of the short runs. The runner has an entry for each long run."""
+        self.runner = open_runner(self.scheduler, Store(inquiry.directory), known_failures, LONG_RUN_LIMITS)
+
+        self.minimum = MinimumWork()
+        """The first turn has no minimum. ``resume`` sets that of the whole hunt."""
         self.hunted_s = 0.0
+        """The hunt has run for this many seconds, without the pause between its turns."""
         self._began = time.monotonic()
         self._extra_time = ExtraTime(self.scheduler)
-        self._until = inquiry.until
+        self._first_deadline = inquiry.until
 
     def run(self, inquiry: Inquiry) -> None:
+        """Hunt until the time is up, a new failure is found, or a run is aborted."""
+        workers = inquiry.pool() if inquiry.copies else inquiry.jobs
         try:
-            self.runner.run(inquiry.pool() if inquiry.copies else inquiry.jobs)
+            self.runner.run(workers)
         except KeyboardInterrupt:
             self.runner.finish()
             raise
 
-    def resume(self, inquiry: Inquiry, floor: MinimumWork) -> None:
-        """Go on from where the hunt has paused, until the new time is up and the ``floor`` is reached."""
-        self.floor = floor
+    def resume(self, inquiry: Inquiry, minimum: MinimumWork) -> None:
+        """Continue the hunt until the new inquiry's deadline, or longer if it needs that to reach the ``minimum``."""
+        self.minimum = minimum
         self._began = time.monotonic() - self.hunted_s
-        self.scheduler.extend(inquiry.until - self._until)
-        self._adjust_time()
-        (self.runner.folder.parent / TREND_FILE).unlink()  # or both parts would count as hunts
+        self.scheduler.extend(inquiry.until - self._first_deadline)
+        self._adjust_extra_time()
+        # The first turn has recorded itself as a whole hunt, and the second one will record both turns.
+        (self.runner.folder.parent / TREND_FILE).unlink()
         self.run(inquiry)
 
     @property
-    def valid(self) -> int:
-        long = (entry for entry in self.runner.entries.values() if entry.group != SHORT)
-        return self.short.valid + sum(entry.verdict == "valid" for entry in long)
+    def valid_runs(self) -> int:
+        return self.short.valid + _count_long_runs(self.runner.entries.values(), "valid")
 
-    def _stops(self, job: Job | Batch, result: object) -> bool:
-        if reason := self.short.unknowns.get(ABORTED):
-            self.aborted = f"seed {reason.seed}: {reason.why}"
-        if isinstance(result, Entry) and result.verdict == "unknown" and not result.undecided:
-            self.aborted = f"{self.runner.folder / result.folder}: {result.why}"
-        if isinstance(result, Entry) and result.verdict == "invalid":
-            if self.origins.is_new(job.spec, result.sign):
-                self.new = self.new or result
-            else:
-                self.old.setdefault(result.sign, result)
+    @property
+    def invalid_runs(self) -> int:
+        return self.short.invalid + _count_long_runs(self.runner.state.runs, "invalid")
+
+    def directory_of(self, entry: Entry) -> Path:
+        """Return the directory of one of the hunt's runs."""
+        return self.runner.folder / entry.folder
+
+    def _record_result(self, job: Job | Batch, result: object) -> bool:
+        """Record the result of a run or of a batch of short runs, and return whether the hunt must end."""
+        aborted_short_run = self.short.unknowns.get(ABORTED)
+        if aborted_short_run:
+            self.aborted = f"seed {aborted_short_run.seed}: {aborted_short_run.why}"
+        if isinstance(result, Entry):
+            self._record_run(job.spec, result)
         self.hunted_s = time.monotonic() - self._began
-        self._adjust_time()
-        return bool(self.aborted or self.new)
+        self._adjust_extra_time()
+        return bool(self.aborted) or self.new_failure is not None
 
-    def _adjust_time(self) -> None:
-        needed = self.floor.runs if self.floor.requires_runs else min(self.floor.runs, RUNS_MIN)
-        self._extra_time.adjust(self.floor.extra_s if self.valid < needed else 0.0, BATCH_S)
+    def _record_run(self, spec: RunSpec, entry: Entry) -> None:
+        # If no checker is responsible for the verdict "unknown", the run did not get as far as being checked.
+        if entry.verdict == "unknown" and not entry.undecided:
+            self.aborted = f"{self.directory_of(entry)}: {entry.why}"
+        elif entry.verdict == "invalid":
+            is_new = self.origins.is_new(spec, entry.sign)
+            if not is_new:
+                self.old_failures.setdefault(entry.sign, entry)
+            elif self.new_failure is None:
+                self.new_failure = entry
+
+    def _adjust_extra_time(self) -> None:
+        """Allow extra time for as long as the hunt has too few valid runs to be conclusive."""
+        needed_runs = self.minimum.runs
+        if not self.minimum.requires_runs:
+            needed_runs = min(needed_runs, RUNS_MIN)
+        extra_s = self.minimum.extra_s if self.valid_runs < needed_runs else 0.0
+        self._extra_time.adjust(extra_s, next_run_s=BATCH_S)
 
 
 class QuietProgress(HuntProgress):
-    """Does not announce failures, because it is not yet known whether they are new."""
+    """Shows a hunt's progress, but does not announce failures, because it is not yet known whether they are new."""
 
     def finished(self, entry: Entry, remaining: int) -> None:
-        self._printed.add(entry.sign or entry.why)
+        self._printed.add(entry.sign or entry.why)  # A failure that counts as printed is not announced.
         super().finished(entry, remaining)
+
+
+def _simulates_only_working_tree(spec: RunSpec) -> bool:
+    return spec.simulated and not spec.version and not spec.upgrade_from
+
+
+def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
+    return sum(1 for entry in entries if entry.group != SHORT and entry.verdict == verdict)
+
+
+def _retries_known_failure(run_number: int) -> bool:
+    """Return whether a run retries a known failure. Such runs are numbered downwards from ``FIRST``."""
+    return run_number <= FIRST
 
 
 def hunt(
@@ -167,144 +214,201 @@ def hunt(
 
 
 def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], store: Store) -> Answer:
-    """Minimize and explain what a hunt has found, and add it to the known failures in ``store``."""
-    findings = [] if hunter.new is None else [_new_failure(inquiry, hunter, hunter.new, changed)]
-    for signature, entry in hunter.old.items():
-        directory = hunter.runner.folder / entry.folder
-        text = "The base has this failure too, so it does not stop the change."
-        if signature in hunter.origins.undecided:
-            text = "The base has this failure too, but perhaps less often."
-        finding = finding_of_run(directory, signature, text)
-        finding.level, finding.is_undecided = "warning", signature in hunter.origins.undecided
-        findings.append(finding)
-    remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
-    page = campaign_report(hunter.runner.folder)
-    valid = hunter.valid
-    found = Answer(
-        summary=_summary(hunter, valid),
-        brief=f"No new failure in {count(valid + _invalid(hunter), 'simulated run')} with faults.",
+    """Return the answer of a finished hunt, and add its failures to the known failures in ``store``.
+
+    A new failure is first minimized, and traced to the ``changed`` code.
+    """
+    findings = []
+    if hunter.new_failure is not None:
+        findings.append(_investigate_new_failure(inquiry, hunter, hunter.new_failure, changed))
+    findings += [_old_failure_warning(hunter, entry) for entry in hunter.old_failures.values()]
+    state = hunter.runner.state
+    remember(store, hunter.runner.folder, state.runs, state.known, utc_now())
+    report = campaign_report(hunter.runner.folder)
+    checked_runs = hunter.valid_runs + hunter.invalid_runs
+    return Answer(
+        summary=_summary(hunter),
+        brief=f"No new failure in {count(checked_runs, 'simulated run')} with faults.",
         findings=findings,
-        report=str(page),
-        tolerated=tolerated_by(hunter.runner.state.tried),
+        report=str(report),
+        tolerated=tolerated_by(state.tried),
+        limitations=_limitations(hunter, inquiry.jobs) if hunter.new_failure is None else [],
     )
-    if hunter.new is None:
-        doubt = _doubt(hunter, valid)
-        found.limitations += [doubt] if doubt else hunter.floor.lack_of_runs(valid, hunter.hunted_s)
-        found.limitations += _weaknesses(hunter, inquiry.jobs)
-        found.limitations += warnings_of(hunter.runner.state.runs, hunter.runner.state.tried)
-    return found
 
 
-def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
-    """Return the warnings of a hunt, except those that a gate words in its own way."""
-    warnings = having(caveats.limitations(runs, tried), Effect.WARNING) if tried else []
-    return [one for one in warnings if one.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
+def _investigate_new_failure(
+    inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]
+) -> Finding:
+    """Minimize a new failure, look for the edit that causes it, write the run's report, and return the finding."""
+    run = hunter.directory_of(entry)
+    description = entry.meaning or describe_anomaly(entry.sign)
+    say(f"Found a new failure: {description}.")
+    inquiry.note("minimizing the failure and looking for its cause")
+    minimized = _minimize(run, inquiry.jobs)
+    if minimized is None:
+        record_steps(run)
+    finding = finding_of_run(run, entry.sign, f"New failure: {SUBJECT}.", entry.why)
+
+    if hunter.origins.base_is_complete:
+        # Minimizing may have led to a run that fails on the base too. Such a run cannot show which edit is harmful.
+        explained_run = run
+        if minimized is not None and not hunter.origins.fails_on_base(_spec_of(minimized)):
+            explained_run = minimized
+        deadline = time.monotonic() + EXPLAIN_S
+        cause = explanation.explain(_spec_of(explained_run), entry.sign, inquiry.base, changed, deadline)
+        cause_lines = cause.lines()
+        finding.proof = cause_lines[0]
+        finding.details += cause_lines
+        finding.places = cause.places
+        finding.functions = cause.names
+        has_marked_step = _mark_harmful_step(explained_run, cause)
+        run_in_report = run if minimized is None else minimized
+        if has_marked_step and explained_run == run_in_report:
+            finding.steps = str(run / "report.html")
+    else:
+        finding.proof = "The base cannot be run without this change, so the failure counts as new."
+        finding.details.append(finding.proof)
+    run_report(run)
+    return finding
 
 
-def tolerated_by(tried: Tried | None) -> list[str]:
-    """Return the lines that say what the runs of a hunt tolerated."""
-    return [one.line for one in caveats.tolerated(overall(tried.by_workload), is_hunt=True)] if tried else []
+def _minimize(run: Path, jobs: int) -> Path | None:
+    """Shrink a failed run, and return the directory of the smaller run, or None if there is none."""
+    deadline = time.monotonic() + SHRINK_S
+    try:
+        minimized, _ = shrink(run, jobs, _ignore_progress, until=deadline)
+    except (UsageError, HarnessError):
+        return None  # The original run is still evidence.
+    return minimized
 
 
-def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
-    if hunter.old:
-        yield OLD_FAILURES
-    if unvaried := [name for name in hunter.settings if name in hunter.short.unvaried]:
-        subject = f"no short run varied {listing(unvaried)}, which the change reads"
-        yield Limitation(Kind.NOT_EXERCISED, subject, "add it to `tuned` or `small`", names=tuple(unvaried))
-    workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
-    share = hunter.scheduler.cpu_share * workers_per_core
-    if share < CPU_SHARE_MIN:
-        yield Limitation(
-            Kind.BUSY_MACHINE, f"the runs got only {int(share * 100)}% of their CPU time", LESS_LOAD
-        )
+def _ignore_progress(*_arguments: object) -> None:
+    pass
 
 
-def _summary(hunter: ChangeHunter, valid: int) -> str:
-    known = sum(one.state in ("again", "gone") for one in hunter.runner.state.known)
-    retried = f"Retried {count(known, 'known failure')}. " if known else ""
-    text = f"{retried}{_verdicts(hunter, valid)}"
+def _spec_of(run: Path) -> RunSpec:
+    spec, _made_by = load_spec(run)
+    return spec
+
+
+def _mark_harmful_step(run: Path, cause: explanation.Cause) -> bool:
+    """Mark the harmful step in a run's sequence diagram, and return whether there was one to mark."""
+    divergence = cause.divergence
+    if divergence is None:
+        return False
+    harmful_edit, _effect_of_reverting, *step_details = cause.lines()
+    blame = Blame(divergence.node, divergence.step, harmful_edit, step_details, numbered_lines(cause.places))
+    return record_blame(run, blame)
+
+
+def _old_failure_warning(hunter: ChangeHunter, entry: Entry) -> Finding:
+    is_undecided = entry.sign in hunter.origins.undecided
+    if is_undecided:
+        text = "The base has this failure too, but perhaps less often."
+    else:
+        text = "The base has this failure too, so it does not stop the change."
+    finding = finding_of_run(hunter.directory_of(entry), entry.sign, text)
+    finding.level = "warning"
+    finding.is_undecided = is_undecided
+    return finding
+
+
+def _summary(hunter: ChangeHunter) -> str:
+    """Return the sentences that say what a hunt has checked."""
+    sentences = []
+    # A known failure that was retried has either occurred "again" or is "gone".
+    retried = [failure for failure in hunter.runner.state.known if failure.state in ("again", "gone")]
+    if retried:
+        sentences.append(f"Retried {count(len(retried), 'known failure')}.")
+    sentences.append(_run_counts(hunter))
     if hunter.scheduler.differing:
-        runs = count(hunter.scheduler.differing, "run")
-        return f"{text} In at least {runs}, a node behaved differently from the base."
-    if hunter.new is None and hunter.origins.base_is_complete:
-        return f"{text} No node was seen to send or store anything that the base would not."
-    return text
+        differing = count(hunter.scheduler.differing, "run")
+        sentences.append(f"In at least {differing}, a node behaved differently from the base.")
+    elif hunter.new_failure is None and hunter.origins.base_is_complete:
+        sentences.append("No node was seen to send or store anything that the base would not.")
+    return " ".join(sentences)
 
 
-def _invalid(hunter: ChangeHunter) -> int:
-    long = (entry for entry in hunter.runner.state.runs if entry.group != SHORT)
-    return hunter.short.invalid + sum(entry.verdict == "invalid" for entry in long)
+def _run_counts(hunter: ChangeHunter) -> str:
+    """Return a sentence that counts the runs by length, as the lines of progress do, and by verdict."""
+    retries = [number for number in hunter.runner.entries if _retries_known_failure(number)]
+    total = hunter.scheduler.runs + len(retries)
+    short = hunter.short.runs
+    long = total - short
+    unknown = total - hunter.valid_runs - hunter.invalid_runs
+    verdicts = f"{hunter.valid_runs:,} were valid"
+    if hunter.invalid_runs > 0:
+        verdicts += f", {hunter.invalid_runs:,} invalid"
+    if unknown > 0:
+        verdicts += f", {unknown:,} unknown"
+    return f"Of {count(total, 'run')} with faults ({long:,} long, {short:,} short), {verdicts}."
 
 
-def _verdicts(hunter: ChangeHunter, valid: int) -> str:
-    """Account for every run. The lines of progress count long and short runs apart, so name both numbers."""
-    invalid = _invalid(hunter)
-    runs = hunter.scheduler.runs + sum(
-        number <= FIRST for number in hunter.runner.entries
-    )  # with the retries
-    rest = {"invalid": invalid, "unknown": runs - valid - invalid}
-    others = "".join(f", {number:,} {verdict}" for verdict, number in rest.items() if number > 0)
-    lengths = f"{runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
-    return f"Of {count(runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
+def _limitations(hunter: ChangeHunter, jobs: int) -> list[Limitation]:
+    """Return the limitations of a hunt that has found no new failure."""
+    inconclusive = _reason_for_inconclusive(hunter)
+    if inconclusive is None:
+        limitations = hunter.minimum.lack_of_runs(hunter.valid_runs, hunter.hunted_s)
+    else:
+        limitations = [inconclusive]
+    limitations += _reasons_for_weak_pass(hunter, jobs)
+    limitations += warnings_of(hunter.runner.state.runs, hunter.runner.state.tried)
+    return limitations
 
 
-def _doubt(hunter: ChangeHunter, valid: int) -> Limitation | None:
-    """Return why a hunt without a new failure is no pass, whatever its floor."""
+def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
+    """Return why a hunt without a new failure cannot pass, whatever ``--min-runs`` says. Return None if it can."""
     if hunter.aborted:
         return Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
-    broken = (entry for entry in hunter.runner.entries.values() if entry.failed or entry.refused)
-    if entry := next((one for one in broken if one.number > FIRST), None):
-        return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.runner.folder / entry.folder})")
+    for entry in hunter.runner.entries.values():
+        could_not_run = entry.failed or entry.refused
+        if could_not_run and not _retries_known_failure(entry.number):
+            return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
     if hunter.origins.undecided:
         subject = "a failure may be more frequent than on the base"
         return Limitation(Kind.PERHAPS_MORE_FREQUENT, subject, f"try another {SEED}")
-    if hunter.origins.has_new:
+    if hunter.origins.has_new:  # A failure was found to be new, but no stored run shows it.
         subject = "a run failed, but not when it was repeated; the protocol is probably not deterministic"
         return Limitation(Kind.UNATTRIBUTED, subject)
-    needed = max(RUNS_MIN, hunter.floor.runs if hunter.floor.requires_runs else 0)
-    if valid < RUNS_MIN:
-        what = f"only {count(valid, 'run')} could be checked, and a pass needs {needed}"
-        return hunter.floor.shortfall(what, valid / needed, hunter.hunted_s)
-    if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
+    valid_runs = hunter.valid_runs
+    if valid_runs < RUNS_MIN:
+        needed_runs = max(RUNS_MIN, hunter.minimum.runs) if hunter.minimum.requires_runs else RUNS_MIN
+        subject = f"only {count(valid_runs, 'run')} could be checked, and a pass needs {needed_runs}"
+        return hunter.minimum.shortfall(subject, valid_runs / needed_runs, hunter.hunted_s)
+    # The invalid runs do not count against the change, because the base has their failures too.
+    unknown_runs = hunter.scheduler.runs - valid_runs - hunter.invalid_runs
+    if unknown_runs > valid_runs:
         return Limitation(Kind.NO_VERDICT, "most runs could not be checked; the report says why")
     return None
 
 
-def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
-    directory = hunter.runner.folder / entry.folder
-    say(f"Found a new failure: {entry.meaning or describe_anomaly(entry.sign)}.")
-    inquiry.note("minimizing the failure and looking for its cause")
-    smallest = None
-    with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
-        smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
-    if smallest is None:
-        record_steps(directory)
-    finding = finding_of_run(directory, entry.sign, f"New failure: {SUBJECT}.", entry.why)
-    if hunter.origins.base_is_complete:
-        shown = (
-            smallest if smallest and not hunter.origins.fails_on_base(load_spec(smallest)[0]) else directory
-        )
-        until = time.monotonic() + EXPLAIN_S
-        cause = explanation.explain(load_spec(shown)[0], entry.sign, inquiry.base, changed, until)
-        finding.proof = cause.lines()[0]
-        finding.details += cause.lines()
-        finding.places, finding.functions = cause.places, cause.names
-        if _mark_step(shown, cause) and shown == (
-            smallest or directory
-        ):  # a report opens with the smallest run
-            finding.steps = str(directory / "report.html")
-    else:
-        finding.proof = "The base cannot be run without this change, so the failure counts as new."
-        finding.details.append(finding.proof)
-    run_report(directory)
-    return finding
+def _reasons_for_weak_pass(hunter: ChangeHunter, jobs: int) -> Iterator[Limitation]:
+    if hunter.old_failures:
+        yield OLD_FAILURES
+    unvaried = [setting for setting in hunter.read_settings if setting in hunter.short.unvaried]
+    if unvaried:
+        subject = f"no short run varied {listing(unvaried)}, which the change reads"
+        yield Limitation(Kind.NOT_EXERCISED, subject, "add it to `tuned` or `small`", names=tuple(unvaried))
+    # If the user has asked for more workers than there are cores, they wait for each other even on an idle machine.
+    cores = os.cpu_count() or 1
+    workers_per_core = max(1.0, jobs / cores)
+    cpu_share = hunter.scheduler.cpu_share * workers_per_core
+    if cpu_share < CPU_SHARE_MIN:
+        subject = f"the runs got only {int(cpu_share * 100)}% of their CPU time"
+        yield Limitation(Kind.BUSY_MACHINE, subject, LESS_LOAD)
 
 
-def _mark_step(run: Path, cause: explanation.Cause) -> bool:
-    """Mark the harmful step in a run's sequence diagram, and return whether it has one."""
-    if cause.divergence is None:
-        return False
-    first, _, *rest = cause.lines()
-    blame = Blame(cause.divergence.node, cause.divergence.step, first, rest, numbered_lines(cause.places))
-    return record_blame(run, blame)
+def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
+    """Return the warnings of a hunt, except those on what was tolerated or untried, which a gate reports itself."""
+    if tried is None:
+        return []
+    warnings = having(caveats.limitations(runs, tried), Effect.WARNING)
+    return [warning for warning in warnings if warning.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
+
+
+def tolerated_by(tried: Tried | None) -> list[str]:
+    """Return the lines that say what the runs of a hunt tolerated."""
+    if tried is None:
+        return []
+    totals = overall(tried.by_workload)
+    return [tolerated.line for tolerated in caveats.tolerated(totals, is_hunt=True)]

@@ -1,14 +1,14 @@
-"""Executes the rounds that attribute a simulated failure. The rule that decides is in gating/attribution.py.
+"""Repeats a simulated failure on the base and on the change, so that gating/attribution.py can decide its origin.
 
-A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. A
-round therefore runs the same schedule with another seed.
+A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. Each
+round of repetitions therefore runs the same schedule with another seed. An arm is one of the versions that it runs.
 """
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace as with_fields
 
 import msgspec
 from msgspec.structs import replace
@@ -26,14 +26,16 @@ from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
-SHORT, LONG = RoundLimits(8, 40, 80), RoundLimits(3, 10, 20)
-"""the rounds for a short and for a long run"""
+SHORT = RoundLimits(if_known=8, if_unknown=40, if_leaning=80)
+"""These limits apply to the rounds that repeat a short run."""
+LONG = RoundLimits(if_known=3, if_unknown=10, if_leaning=20)
+"""A long run gets fewer rounds, because each takes longer."""
 ERROR = "run:error"
-"""in place of an anomaly: the run could not be completed"""
+"""A run that could not be completed has this signature in place of an anomaly."""
 
 
 class SimulatedExperiment(Experiment):
-    """An experiment whose arms are versions of a simulated run."""
+    """An experiment that repeats runs in the simulator."""
 
     is_exact = True
 
@@ -42,88 +44,106 @@ class SimulatedExperiment(Experiment):
         self._base = base
 
     def in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        """Return the same run for the version that ``arm`` names."""
         return in_version(spec, self._base) if arm == BASE else spec
 
     def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        return [self.round_of(replace(run.spec, seed=run.spec.seed + 1 + done), arms)]
+        """Execute one more round after ``done`` earlier ones, with the next seed."""
+        next_seed = run.spec.seed + done + 1
+        return [self.round_of(replace(run.spec, seed=next_seed), arms)]
 
     def round_of(self, spec: RunSpec, arms: Sequence[str]) -> Round:
-        return {arm: outcome(self.in_arm(spec, arm)) for arm in arms}
+        """Execute a run once in each arm."""
+        return {arm: observe(self.in_arm(spec, arm)) for arm in arms}
 
     def attribute(self, run: ObservedRun, arms: Sequence[str]) -> list[FailureCase]:
-        """Examine a failed run. The worst anomaly that the base lacks in that run may explain the others."""
-        same = self.round_of(run.spec, arms[:-1])
-        own = [signature for signature in run.anomalies if signature not in same[BASE].anomalies]
-        return self.examine(with_fields(run, side_effects=own[1:]), arms, same)
+        """Find out which version the anomalies of a run belong to. The run has failed in the last of the ``arms``."""
+        *other_arms, _failed_arm = arms
+        same_run = self.round_of(run.spec, other_arms)
+        absent_on_base = [anomaly for anomaly in run.anomalies if anomaly not in same_run[BASE].anomalies]
+        # The worst anomaly comes first, and has probably caused the others.
+        side_effects = absent_on_base[1:]
+        return self.examine(dataclasses.replace(run, side_effects=side_effects), arms, same_run)
 
 
-class Origins(SimulatedExperiment):
-    """The verdicts on the failures of one hunt.
-
-    Without ``base_is_complete``, the change edits code that the base's runs would use too, so they show nothing.
-    """
+class FailureOrigins(SimulatedExperiment):
+    """Decides for each failure of one hunt whether it is new, or the base has it too."""
 
     def __init__(self, base: str, *, base_is_complete: bool) -> None:
         super().__init__(base)
         self.base_is_complete = base_is_complete
+        """If this is false, the base's runs would use changed code too, so every failure counts as new."""
         self.has_new = False
-        self._verdicts: dict[bytes, bool] = {}
+        """This is true once any failure has counted as new."""
+        self._is_new_by_spec: dict[bytes, bool] = {}
         self._examined: list[FailureCase] = []
 
     @property
     def undecided(self) -> list[str]:
-        return [
-            case.failure.sign for case in dict.fromkeys(self._examined) if self.origin(case) == "undecided"
-        ]
+        """The signatures of the failures whose origin the rounds have left open."""
+        cases = dict.fromkeys(self._examined)
+        return [case.failure.sign for case in cases if self.origin(case) == "undecided"]
 
     def is_new(self, spec: RunSpec, signature: str) -> bool:
         """Return whether the run ``spec``, which fails with ``signature``, counts against the change."""
         if not self.base_is_complete:
             self.has_new = True
             return True
-        key = msgspec.msgpack.encode(spec)
-        if key not in self._verdicts:
-            self.limits = SHORT if spec.short_ns else LONG
-            failed = ObservedRun(spec, anomalies=list(dict.fromkeys([signature, *signatures_of(spec)])))
-            cases = self.attribute(failed, ALONE)
-            self._examined += cases
-            self._verdicts[key] = any(case.is_new for case in cases)
-            self.has_new |= self._verdicts[key]
-        return self._verdicts[key]
+        encoded_spec = msgspec.msgpack.encode(spec)
+        if encoded_spec not in self._is_new_by_spec:
+            self._is_new_by_spec[encoded_spec] = self._rounds_blame_change(spec, signature)
+        is_new = self._is_new_by_spec[encoded_spec]
+        if is_new:
+            self.has_new = True
+        return is_new
+
+    def _rounds_blame_change(self, spec: RunSpec, signature: str) -> bool:
+        """Repeat a failed run on both versions, and return whether any of its anomalies is new."""
+        self.limits = SHORT if spec.short_ns else LONG
+        anomalies = list(dict.fromkeys([signature, *signatures_of(spec)]))
+        cases = self.attribute(ObservedRun(spec, anomalies=anomalies), arms=ALONE)
+        self._examined += cases
+        return any(case.is_new for case in cases)
 
     def fails_on_base(self, spec: RunSpec) -> bool:
         return bool(signatures_of(self.in_arm(spec, BASE)))
 
 
 def in_version(spec: RunSpec, version: str) -> RunSpec:
-    """Return a run for another version, without the settings that it does not know. Raises UsageError."""
-    other = replace(spec, version=version)
-    system = under_test(other)
-    with suppress(UsageError):  # that version then cannot execute the run, and so does not fail it
-        other.options = {**other.options, "config": old_settings(other, system)[1]}
-        if nodes := NODE_CONFIG.of(spec):
-            other.options[NODE_CONFIG.name] = {node: old_settings(spec, system, node)[1] for node in nodes}
-    return other
+    """Return the same run for another version, without the settings that it does not know. Raises UsageError."""
+    converted = replace(spec, version=version)
+    system = under_test(converted)
+    # If the settings cannot be converted, that version cannot execute the run, and so does not fail it.
+    with suppress(UsageError):
+        _bug, settings = old_settings(converted, system)
+        converted.options = {**converted.options, "config": settings}
+        settings_by_node = {}
+        for node in NODE_CONFIG.of(spec):
+            _bug, node_settings = old_settings(spec, system, node)
+            settings_by_node[node] = node_settings
+        if settings_by_node:
+            converted.options[NODE_CONFIG.name] = settings_by_node
+    return converted
 
 
 def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:
-    """Execute a run without files. Raises SpentError, and whatever the protocol raises."""
+    """Execute and check a run in memory. Raises SpentError at its limits, and whatever the protocol raises."""
     with within(LIMITS):
-        planned = make_plan(spec)
-        recording = Recording(planned, None)
+        plan = make_plan(spec)
+        recording = Recording(plan, None)
         recording.make(None)
-        return planned, recording, recording.results()
+        return plan, recording, recording.results()
 
 
-def outcome(spec: RunSpec) -> ObservedRun:
-    """Execute a run. An error counts as an anomaly, because it too may belong to one version or to their mix."""
+def observe(spec: RunSpec) -> ObservedRun:
+    """Execute a run and return its anomalies. An error counts as one, because it too may be due to one version."""
     try:
-        _, _, results = execute(spec)
-    except (Exception, SpentError) as e:  # noqa: BLE001
-        return ObservedRun(spec, anomalies=[ERROR], why=one_line(str(e)))
+        _plan, _recording, results = execute(spec)
+    except (Exception, SpentError) as error:  # noqa: BLE001
+        return ObservedRun(spec, anomalies=[ERROR], why=one_line(str(error)))
     return ObservedRun(spec, anomalies=signatures(results))
 
 
 def signatures_of(spec: RunSpec) -> list[str]:
     """Execute a run and return the checkers' anomalies. A run that the version cannot execute has none."""
-    return [signature for signature in outcome(spec).anomalies if signature != ERROR]
+    return [signature for signature in observe(spec).anomalies if signature != ERROR]
