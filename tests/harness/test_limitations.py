@@ -103,7 +103,7 @@ def test_a_gate_shows_each_kind_in_every_output(tmp_path, kind, is_strict):
 @pytest.mark.parametrize("kind", Kind)
 def test_the_suggested_command_follows_the_kind(kind):
     rule = RULES[kind]
-    suggested = summary.retry(decided(sample(kind), is_strict=True))
+    suggested = summary.retry_command(decided(sample(kind), is_strict=True))
     assert bool(suggested) == bool(rule.flag)
     if rule.flag:
         before, after = set(shlex.split(COMMAND)), set(shlex.split(suggested))
