@@ -95,6 +95,11 @@ def _code_and_text(error: dict[str, Any]) -> tuple[Any, str]:
     return error.get("code", CRASH), str(error.get("text", ""))
 
 
+def _quoted_rejection(code: Any, text: str) -> str:
+    """Return how the text of a later timeout begins after this error. It is empty unless the node was unavailable."""
+    return f"{REJECTED_FIRST} ({code}: {text}), then " if code == UNAVAILABLE else ""
+
+
 class ReplyQuorum:
     """A reply quorum for one request: a reply is accepted once ``needed`` nodes have sent identical ones.
 
@@ -197,9 +202,7 @@ class Caller:
         runtime = self._runtime
         self._msg_id += 1
         msg_id = self._msg_id
-        request = dict(body)
-        if self._sign is not None:
-            request = self._sign(self._client, msg_id, request)
+        request = dict(body) if self._sign is None else self._sign(self._client, msg_id, dict(body))
         believe = self._new_believe()
         may_retry = self._sessions and body.get("type") not in self._sessionless
         attempt_ns = self._timeout_ns // ATTEMPTS_PER_TIMEOUT if may_retry else self._timeout_ns
@@ -234,8 +237,7 @@ class Caller:
                 )
                 if self.answered_by == node:
                     is_node_silent = False
-                    if code == UNAVAILABLE:
-                        first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+                    first_rejection = _quoted_rejection(code, text) or first_rejection
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
             # or whose code is not in ``RETRIED``.
             is_final_refusal = refusal is not None and (asks_all_nodes or refusal.code not in RETRIED)
@@ -256,8 +258,7 @@ class Caller:
                     raise CallError(code, text, definite=False)
                 if self.answered_by == node:
                     is_node_silent = False
-                    if code == UNAVAILABLE:
-                        first_rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
+                    first_rejection = _quoted_rejection(code, text) or first_rejection
             if runtime.now() < resume_ns:
                 await runtime.sleep_until(resume_ns)
             pause_ns = min(2 * pause_ns, PAUSE_GROWTH_MAX * self._pause_ns)
