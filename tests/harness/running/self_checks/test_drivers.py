@@ -39,7 +39,7 @@ def test_an_interpreter_that_reuses_a_process(tmp_path: Path, monkeypatch: Patch
 def test_an_interpreter_that_does_not_wait_for_the_end(tmp_path: Path, monkeypatch: Patch) -> None:
     async def perform(self: Interpreter, op: Op, thread: int) -> None:
         if chosen(op):
-            self._done.put((thread, msgspec.structs.replace(op, type="ok")))
+            self._completions.put((thread, msgspec.structs.replace(op, type="ok")))
         else:
             await honest(self, op, thread)
 
