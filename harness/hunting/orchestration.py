@@ -40,35 +40,35 @@ from harness.planning.spec import RunSpec
 from harness.storage.store import Store, utc_now
 
 SHRINK_SHARE = 0.25
-"""shrinking the failures of a hunt may take this share of its time"""
+"""Shrinking the failures of a hunt may take this share of its time."""
 
 
 class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     """What the user asks of a hunt."""
 
     base: RunSpec
-    """the run from which all others are derived; its seed is that of the first one"""
+    """All runs are derived from these settings. Their seed is that of the hunt's first run."""
     stated: frozenset[str]
-    """the fields of ``base`` that the user has fixed"""
+    """The user has fixed these fields of ``base``, so the hunt does not vary them."""
     bounds: Bounds
-    """its ``seconds`` count from ``began``, and include preparation and shrinking"""
+    """The ``seconds`` of these limits count from ``began``, and include preparation and shrinking."""
     began: float
-    """the monotonic time at which the user started the hunt"""
+    """The user started the hunt at this monotonic time."""
     workloads: list[str] = []
-    """the workloads to which the hunt is limited; empty: all"""
+    """The hunt is limited to these workloads, unless the list is empty."""
     nemesis: list[str] = []
-    """the faults to which the hunt is limited; empty: all"""
+    """The hunt is limited to these faults, unless the list is empty."""
     jobs: int = 1
-    """the number of local workers for simulated runs"""
+    """This many local workers execute simulated runs."""
     place: WorkerPool | None = None
-    """workers that search instead of the local ones"""
+    """If this is set, its workers search instead of the local ones."""
     shrink: bool = True
     failures: Literal["first", "each kind"] = "each kind"
-    """which failures are shrunk and returned"""
+    """The hunt shrinks and returns either its first failure, or the first of each kind."""
     remembers: bool = True
-    """whether the store's known failures are retried first, and new ones are added to them"""
+    """If this is true, the store's known failures are retried first, and new ones are added to them."""
     reports: bool = True
-    """whether shrinking writes HTML reports, which takes replays"""
+    """If this is true, shrinking writes HTML reports, for which it must replay runs."""
 
     def left_s(self) -> float:
         """Return the seconds until the hunt's time limit."""
@@ -76,7 +76,10 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HuntResult(msgspec.Struct, frozen=True):
-    """The result of a hunt. ``runs`` counts long and short runs, whereas ``state`` has only those with files."""
+    """The result of a hunt.
+
+    ``runs`` counts long and short runs, whereas ``state`` lists only the runs that have files.
+    """
 
     directory: Path
     state: State
@@ -88,11 +91,11 @@ class HuntResult(msgspec.Struct, frozen=True):
 
 
 class HuntObserver:
-    """Is told of each step of a hunt. This one shows nothing."""
+    """Is told of each step of a hunt. This base class shows nothing."""
 
     def __init__(self) -> None:
         self.console = Console(file=io.StringIO(), force_terminal=False)
-        """where the progress of the search is shown"""
+        """The progress of the search is shown on this console."""
 
     def preparing(self) -> AbstractContextManager[Callable[[str], None]]:
         """Return a context for the preparation, which yields a function that receives its steps."""
@@ -124,7 +127,7 @@ def listed_names(flag: str, given: object) -> list[str]:
         return []
     texts = given if isinstance(given, list | tuple) else [given]
     names = [name.strip() for text in texts for name in str(text).split(",")]
-    if not names or not all(names) or "none" in names:
+    if not names or "" in names or "none" in names:
         raise UsageError(f"hunt: {flag}: expected one or more names, got {given!r}")
     return list(dict.fromkeys(names))
 
@@ -135,11 +138,12 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     Ctrl-C ends the search or the shrinking, and sets ``interrupted``; the failures so far are then not shrunk.
     """
     warn_of_unused([request.base])
-    scheduler = _scheduler(request, observer)
+    scheduler = _prepare_scheduler(request, observer)
     known = of_systems(store, [scheduler.space.base]) if request.remembers else []
     runner = open_runner(scheduler, store, known, Limits())
     observer.searching(runner.folder, scheduler)
-    began = time.monotonic()
+
+    search_began = time.monotonic()
     interrupted = False
     try:
         judgement = runner.run(request.place or request.jobs)
@@ -147,12 +151,15 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
         interrupted = True
         judgement = runner.finish()
         request = replace(request, shrink=False)
-    wanted_s = max(CAMPAIGN_S, scheduler.shrinking_s(), SHRINK_SHARE * (time.monotonic() - began))
+
+    searched_s = time.monotonic() - search_began
+    wanted_s = max(CAMPAIGN_S, scheduler.shrinking_s(), SHRINK_SHARE * searched_s)
     try:
-        failures = _failures(request, runner, wanted_s, observer)
+        failures = _collect_failures(request, runner, wanted_s, observer)
     except KeyboardInterrupt:
         interrupted = True
-        failures = _failures(replace(request, shrink=False), runner, wanted_s, observer)
+        failures = _collect_failures(replace(request, shrink=False), runner, wanted_s, observer)
+
     state = runner.state
     if request.remembers:
         remember(store, runner.folder, state.runs, state.known, utc_now())
@@ -165,12 +172,14 @@ def open_runner(
 ) -> CampaignRunner:
     """Create the directory of a hunt, and return the runner of the ``known`` failures and the scheduler's runs."""
     campaign = Campaign(name=f"hunt-{scheduler.space.base.name}", limits=limits)
+    # A hunt plans no runs in advance. The scheduler supplies them all.
     runner = CampaignRunner(campaign, [], "hunt", store, scheduler.progress, known, scheduler)
     runner.open(resume=False)
     return runner
 
 
-def _scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
+def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
+    """Prepare the hunt, and return the scheduler that suits its system."""
     with observer.preparing() as on_step:
         prepared = preparation.prepare(
             replace(request.base, seed=1),  # what the preparation finds must not depend on the hunt's seed
@@ -185,23 +194,28 @@ def _scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
     space = prepared.space
     bounds = replace(request.bounds, seconds=request.left_s())
     progress = HuntProgress(space, observer.console, bounds.seconds)
-    # A single server or an embedded library is no cluster, so the hunt must not vary its size.
-    stated = request.stated | ({"nodes"} & space.system.run_defaults.keys())
+    stated = request.stated
+    if "nodes" in space.system.run_defaults:
+        # A single server or an embedded library is no cluster, so the hunt must not vary its size.
+        stated = stated | {"nodes"}
     prepared = replace(prepared, space=replace(space, stated=stated))
     if space.base.simulated:
         return SimulatedScheduler(prepared, request.base.seed, bounds, progress)
-    kind = ApplicationScheduler if space.turns else RealScheduler
-    return kind(prepared, request.base.seed, bounds, progress)
+    if space.turns:
+        return ApplicationScheduler(prepared, request.base.seed, bounds, progress)
+    return RealScheduler(prepared, request.base.seed, bounds, progress)
 
 
-def _failures(
+def _collect_failures(
     request: HuntRequest, runner: CampaignRunner, wanted_s: float, observer: HuntObserver
 ) -> list[Minimized]:
-    """Return the failures that the request asks for, shrunk if there is time."""
+    """Return the failures that the request asks for. If there is time, shrink them for up to ``wanted_s``."""
     runs = first_of_each_kind(runner.state.runs)
     if request.failures == "first":
         runs = runs[:1]
-    time_s = min(wanted_s, max(0.0, request.left_s()))
+    left_s = max(0.0, request.left_s())
+    time_s = min(wanted_s, left_s)
+    # On a real cluster, shrinking needs the time to repeat a failed run at least once.
     has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in runner.state.runs if run.sign)
     if not (runs and request.shrink and has_time):
         results = [Minimized(run, runner.folder / run.folder) for run in runs]

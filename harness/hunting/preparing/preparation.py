@@ -50,34 +50,38 @@ from splitbrain_loader import UserFileError
 from workloads import registry as workloads
 
 COMPARISON = "convergence"
+"""The checker of this name compares the final reads of the nodes."""
 CALIBRATION_SHARE = 0.25
-"""the share of a hunt's time that the measurement of the recovery time may take"""
+"""Measuring the recovery time may take this share of a hunt's time."""
 TRIALS_SHARE = 0.25
-"""after this share of a hunt's time, the remaining trials are put off, once a workload is known to work"""
+"""After this share of a hunt's time, the remaining trials are put off, once a workload is known to work."""
 OVERTIME_S = 120.0
-"""how far the first trial and the first run may exceed a hunt's time, so that even a short hunt tests something"""
+"""The first trial and the first run may exceed a hunt's time by this much, so that a short hunt tests something."""
 WAITING_SHARE = 0.9
-"""the share of that in which the measurement waits for the cluster; the rest is for healing its last fault"""
-GROWTH_HUNT_S, GROWTH_HUNT_RECOVERIES, GROWTH_HUNT_RUNS = 150.0, 40, 20
-"""a hunt with fewer seconds, fewer recovery times or fewer runs never gets to one that grows the data"""
+"""The measurement of the recovery time may wait for this share of its time. The rest is for healing its fault."""
+GROWTH_HUNT_S = 150.0
+"""A hunt of fewer seconds never gets to a run that grows the data."""
+GROWTH_HUNT_RECOVERIES = 40
+"""A hunt that is shorter than this many recovery times never gets to a run that grows the data."""
+GROWTH_HUNT_RUNS = 20
+"""A hunt of fewer runs never gets to a run that grows the data."""
 LARGE_VALUES_SHARE = 0.1
-"""the share of a hunt's time that the trial of large values may take"""
+"""The trial of large values may take this share of a hunt's time."""
 MEASURING = "measuring the recovery time (--recovery-s skips this)"
 
 
 class Prepared(msgspec.Struct, frozen=True):
-    """The result of a hunt's preparation.
-
-    The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them during its runs. ``use`` is
-    what its real clusters used. ``skipped`` has the reason for each workload that could not be checked.
-    ``large_values_s`` is the time for the trial of large values, if that is left to the hunt too.
-    """
+    """The result of a hunt's preparation."""
 
     space: SearchSpace
     trials: Trials = msgspec.field(default_factory=lambda: Trials(pending=[]))
+    """The ``pending`` workloads of these trials are not in ``space`` yet. The hunt tries them during its runs."""
     use: Use | None = None
+    """If the preparation started real clusters, they used these resources."""
     skipped: dict[str, str] = {}
+    """This has the reason for each workload that could not be checked."""
     large_values_s: float = 0.0
+    """If the trial of large values is left to the hunt, it may take this long."""
 
 
 class _Budget:
@@ -115,133 +119,189 @@ def prepare(
     """
     on_step("detecting which workloads and faults the system supports")
     space = search_space(base, workload, nemesis)
-    must_try = "requests" not in space.system.stated
     if base.simulated:
-        is_open = base.system not in SYSTEMS and not workload
-        failures: dict[str, ObservedFailure] = {}
-        skipped = _rejected(space, failures) if is_open else {}
-        space = _without(space, skipped)
-        space = measured(space) if space.system.recovery_s is None else space
-        skipped |= _inconclusive(space, failures) if is_open else {}
-        space = _with_fresh_reads(_without(space, skipped))
-        return Prepared(_with_failures(space, failures.values()), skipped=skipped)
+        # The built-in protocols are known to serve their workloads, and those that the user names are kept.
+        may_skip = base.system not in SYSTEMS and not workload
+        return _prepare_simulated(space, may_skip=may_skip)
+    return _prepare_real(base, space, until, say, on_step, runs=runs, defers=defers)
+
+
+def _prepare_simulated(space: SearchSpace, *, may_skip: bool) -> Prepared:
+    """Measure the recovery time if it is unknown. With ``may_skip``, drop the workloads that cannot be checked."""
+    failures: dict[str, ObservedFailure] = {}
+    skipped: dict[str, str] = {}
+    if may_skip:
+        skipped |= _rejected_workloads(space, failures)
+    space = _without_workloads(space, skipped)
+    if space.system.recovery_s is None:
+        space = measured(space)
+    if may_skip:
+        skipped |= _inconclusive_workloads(space, failures)
+    space = _without_workloads(space, skipped)
+    space = _with_fresh_reads(space)
+    space = _with_failures(space, failures.values())
+    return Prepared(space, skipped=skipped)
+
+
+def _prepare_real(
+    base: RunSpec,
+    space: SearchSpace,
+    until: float,
+    say: Callable[[str], None],
+    on_step: Callable[[str], None],
+    *,
+    runs: int | None,
+    defers: bool,
+) -> Prepared:
+    """Try the workloads on real clusters, measure the recovery time, and try large values.
+
+    ``base`` has the settings as the user gave them. The other arguments are those of ``prepare``.
+    """
+    must_try_workloads = "requests" not in space.system.stated
     trials = Trials(pending=[])
-    time_s = until - time.monotonic()
-    budget = _Budget(CALIBRATION_SHARE * time_s)
-    trials_until = time.monotonic() + TRIALS_SHARE * time_s
-    until += OVERTIME_S
+    hunt_s = until - time.monotonic()
+    budget = _Budget(CALIBRATION_SHARE * hunt_s)
+    trials_until = time.monotonic() + TRIALS_SHARE * hunt_s
+    deadline = until + OVERTIME_S
     with (
         suppress(CutOffError),
         ResourceMeter(scratch_prefix()) as meter,
-        cut_off_when(lambda: time.monotonic() > until),
+        cut_off_when(lambda: time.monotonic() > deadline),
     ):
-        if must_try:
-            space, trials = _tried(space, say, on_step, budget, trials_until, defers=defers)
+        if must_try_workloads:
+            space, trials = _try_workloads(space, say, on_step, budget, trials_until, defers=defers)
         if base.bin and not trials.wrote_files:
             space = without_power_losses(space)
         on_step(MEASURING)
         with budget.spending() as waiting_s:
             space = measured(space, say, time.monotonic() + waiting_s)
-    if time.monotonic() > until:
+    if time.monotonic() > deadline:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     if not space.writers:  # the recovery time was not measured
         space = with_writers(space, trials.writers)
-    least_s = max(GROWTH_HUNT_S, GROWTH_HUNT_RECOVERIES * (space.base.recovery_s or 0.0))
-    is_long = least_s <= time_s < math.inf and (runs is None or runs >= GROWTH_HUNT_RUNS)
-    large_values_s = LARGE_VALUES_SHARE * time_s if is_long and large_value_trial.is_wanted(space) else 0.0
+
+    large_values_s = _time_for_large_values(space, hunt_s, runs)
     if large_values_s and not defers:
         on_step("trying large values")
-        why = large_value_trial.obstacle(space.base, large_values_s, trials.start_s)
-        space = large_value_trial.with_outcome(space, why, say)
+        obstacle = large_value_trial.obstacle(space.base, large_values_s, trials.start_s)
+        space = large_value_trial.with_outcome(space, obstacle, say)
         large_values_s = 0.0
-    has_run = must_try or base.recovery_s is None
-    space = _with_failures(_with_fresh_reads(space, trials.pending), trials.observed_failures)
-    use = meter.use if has_run else None
-    return Prepared(space, replace(trials, observed_failures=[], logs={}), use, large_values_s=large_values_s)
+
+    space = _with_fresh_reads(space, trials.pending)
+    space = _with_failures(space, trials.observed_failures)
+    trials = replace(trials, observed_failures=[], logs={})
+    has_started_cluster = must_try_workloads or base.recovery_s is None
+    use = meter.use if has_started_cluster else None
+    return Prepared(space, trials, use, large_values_s=large_values_s)
+
+
+def _time_for_large_values(space: SearchSpace, hunt_s: float, runs: int | None) -> float:
+    """Return the seconds for the trial of large values, or 0 if the hunt would make no use of its result."""
+    recovery_s = space.base.recovery_s or 0.0
+    hunt_s_min = max(GROWTH_HUNT_S, GROWTH_HUNT_RECOVERIES * recovery_s)
+    has_enough_time = hunt_s_min <= hunt_s < math.inf
+    has_enough_runs = runs is None or runs >= GROWTH_HUNT_RUNS
+    if has_enough_time and has_enough_runs and large_value_trial.is_wanted(space):
+        return LARGE_VALUES_SHARE * hunt_s
+    return 0.0
 
 
 def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:
-    """Demand as much of sets and counters, which may still be ``pending``, as of the registers that are served."""
+    """Demand reads of sets and counters that are as fresh as those of the registers that the system serves.
+
+    Sets and counters count even while their trial is ``pending``. Registers count only once they are served.
+    """
     later = [name for name in pending if "linearizability" not in workloads.get(name).checkers]
     base = with_fresh_reads(space.base, space.system, [*space.workloads, *later])
     return replace(space, base=base)
 
 
-def _with_failures(space: SearchSpace, of_trials: Iterable[ObservedFailure]) -> SearchSpace:
-    """Add the failures of the trials of the hunt's workloads, and give all runs the recovery time that is known.
+def _with_failures(space: SearchSpace, trial_failures: Iterable[ObservedFailure]) -> SearchSpace:
+    """Add the failures from the trials of the hunt's workloads, and give their runs the hunt's recovery time.
 
-    An outage has its own, and comes first because it may correct that of the hunt.
+    An outage keeps its own recovery time. It is retried first, because it may correct that of the hunt.
     """
-    for failure in of_trials:
+    for failure in trial_failures:
         if failure.spec.workload in space.workloads:
             space = with_failure(space, failure)
-    timed = [
-        replace(
-            failure, spec=replace(failure.spec, recovery_s=failure.spec.recovery_s or space.base.recovery_s)
-        )
-        for failure in space.observed_failures
-    ]
-    return replace(space, observed_failures=timed)
+    failures = []
+    for failure in space.observed_failures:
+        recovery_s = failure.spec.recovery_s or space.base.recovery_s
+        spec = replace(failure.spec, recovery_s=recovery_s)
+        failures.append(replace(failure, spec=spec))
+    return replace(space, observed_failures=failures)
 
 
-def _without(space: SearchSpace, skipped: dict[str, str]) -> SearchSpace:
+def _without_workloads(space: SearchSpace, skipped: dict[str, str]) -> SearchSpace:
     return replace(space, workloads=[name for name in space.workloads if name not in skipped])
 
 
-def _rejected(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
+def _rejected_workloads(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
     """Return the workloads whose requests the protocol rejects even without faults, each with the reason.
 
     The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
     """
-    usual = space.system.defaults.get("workload")
-    sound = replace(space, base=replace(space.base, bug=None))
-    rejected = {
-        name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, failures))
-    }
-    return rejected if len(rejected) < len(space.workloads) else {}
+    default_workload = space.system.defaults.get("workload")
+    without_bug = replace(space, base=replace(space.base, bug=None))
+    rejected = {}
+    for name in space.workloads:
+        if name == default_workload:
+            continue
+        reason = _rejection(without_bug, name, failures)
+        if reason:
+            rejected[name] = reason
+    rejects_all = len(rejected) == len(space.workloads)
+    return {} if rejects_all else rejected
 
 
 def _rejection(space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]) -> str:
     """Return how the protocol rejects the workload in a trial; "" if it does not, or if a node crashes."""
     try:
-        history, results = _trial(space, workload, failures)
+        history, results = _simulate_trial(space, workload, failures)
     except UsageError as e:
         return one_line(str(e))
-    refused = [op for op in history if error_code(op.error) in BAD_REQUESTS]
+    has_crashed = any(result.checker == "startup" and result.verdict == "invalid" for result in results)
+    if has_crashed:
+        return ""
+    rejected_ops = [op for op in history if error_code(op.error) in BAD_REQUESTS]
     # If some node serves the request, the others may reject it only because it is not their job.
-    refusing = {(op.f, op.node) for op in refused}
-    served = {op.f for op in history if op.type == "ok" and (op.f, op.node) not in refusing}
-    crashed = any(result.checker == "startup" and result.verdict == "invalid" for result in results)
-    op = next((op for op in refused if op.f not in served), None)
-    return (
-        "" if op is None or crashed else f"{op.node} responded to `{op.f}` with error {error_code(op.error)}"
-    )
+    rejected_at = {(op.f, op.node) for op in rejected_ops}
+    served = {op.f for op in history if op.type == "ok" and (op.f, op.node) not in rejected_at}
+    for op in rejected_ops:
+        if op.f not in served:
+            return f"{op.node} responded to `{op.f}` with error {error_code(op.error)}"
+    return ""
 
 
-def _inconclusive(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
+def _inconclusive_workloads(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
     """Return the workloads that compare the nodes' reads although only one node serves reads, each with the reason.
 
     A workload is kept if it sends a request that no other does, as its other checkers may still find a failure.
     """
     comparing = [name for name in space.workloads if COMPARISON in workloads.get(name).checkers]
-    sent = {f for name in space.workloads if name not in comparing for f in workloads.get(name).requests}
-    return {
-        name: f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
-        for name in comparing
-        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space, name, failures)
-    }
+    others = [name for name in space.workloads if name not in comparing]
+    sent_by_others = {request for name in others for request in workloads.get(name).requests}
+    reason = f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
+    inconclusive = {}
+    for name in comparing:
+        adds_no_request = sent_by_others.issuperset(workloads.get(name).requests)
+        if adds_no_request and _one_node_serves(space, name, failures):
+            inconclusive[name] = reason
+    return inconclusive
 
 
 def _one_node_serves(space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]) -> bool:
     """Return whether just one of several nodes serves the final reads of a brief, fault-free run."""
-    with suppress(UsageError):
-        _, results = _trial(space, workload, failures)
-        alone = any(r.checker == COMPARISON and r.coverage.get("nodes") == 1 for r in results)
-        return alone and space.base.nodes > 1 and merge(results) != "invalid"
-    return False
+    try:
+        _, results = _simulate_trial(space, workload, failures)
+    except UsageError:
+        return False
+    comparisons = [result for result in results if result.checker == COMPARISON]
+    compared_one_node = any(result.coverage.get("nodes") == 1 for result in comparisons)
+    return compared_one_node and space.base.nodes > 1 and merge(results) != "invalid"
 
 
-def _trial(
+def _simulate_trial(
     space: SearchSpace, workload: str, failures: dict[str, ObservedFailure]
 ) -> tuple[Sequence[Op], list[Result]]:
     """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected.
@@ -249,12 +309,16 @@ def _trial(
     If the run is invalid, it is noted in ``failures`` under its workload.
     """
     base = space.base
+    nodes = base.nodes
+    if not base.groups:
+        small_cluster = max(LIVE_NODES, space.system.nodes_min)
+        nodes = min(nodes, small_cluster)
     spec = replace(
         base,
         upgrade_from=None,
         workload=workload,
         nemesis=[],
-        nodes=base.nodes if base.groups else min(base.nodes, max(LIVE_NODES, space.system.nodes_min)),
+        nodes=nodes,
         time_limit=1.0,
         rate=100.0,
     )
@@ -263,10 +327,10 @@ def _trial(
             recording = Recording(make_plan(spec), None)
             recording.make(None)
             results = recording.results()
-    except (Exception, SpentError) as e:  # the hunt's own runs report any other error
+    except (Exception, SpentError) as e:
         if type(e) is UsageError:
             raise
-        return [], []
+        return [], []  # the hunt's own runs report any other error, including a subclass of UsageError
     if merge(results) == "invalid":
         text = one_line(f"in the trial of {workload} without faults, {failure_in_words(results, 'invalid')}")
         failures[workload] = ObservedFailure(why=text, spec=spec, history=recording.history, results=results)
@@ -280,7 +344,7 @@ def trial_lines(trials: Trials) -> list[str]:
     return [f"workloads: {', '.join(trials.served)}{later}", *left_out]
 
 
-def _tried(
+def _try_workloads(
     space: SearchSpace,
     say: Callable[[str], None],
     on_step: Callable[[str], None],
@@ -296,22 +360,28 @@ def _tried(
     Workloads that the client names need no trial if time is so short. The last cluster is used to measure the
     recovery time too.
     """
-    base, trials = space.base, Trials(pending=list(space.workloads))
+    base = space.base
+    trials = Trials(pending=list(space.workloads))
     measurements: dict[str, Recovery] = {}
 
-    def best() -> list[str]:
+    def most_telling() -> list[str]:
         return telling([name for name in space.workloads if name not in trials.left_out])
 
     def is_enough() -> bool:
-        if not trials.pending or (trials.served and time.monotonic() > until):
+        if not trials.pending:
             return True
-        return (defers or trials.starts_slowly) and set(best()) <= set(trials.served)
+        if trials.served and time.monotonic() > until:
+            return True
+        may_put_off = defers or trials.starts_slowly
+        return may_put_off and set(most_telling()) <= set(trials.served)
 
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
+        """Return whether the trials are over. If so, first measure the recovery time on their cluster."""
         if not is_enough():
             return False
+        is_recovery_known = bool(base.recovery_s or planned.sut.recovery_s)
         # Drivers need a new cluster, on which their numbers are unique.
-        if not (base.recovery_s or planned.sut.recovery_s or base.drivers):
+        if not is_recovery_known and not base.drivers:
             on_step(MEASURING)
             # After an error it is measured on a new cluster.
             with suppress(UsageError, UserFileError), budget.spending() as waiting_s:
@@ -322,41 +392,66 @@ def _tried(
         return True
 
     while not is_enough():
-        trials.pending = [
-            name for name in dict.fromkeys((*best(), *trials.pending)) if name in trials.pending
-        ]
+        first = [name for name in most_telling() if name in trials.pending]
+        trials.pending = list(dict.fromkeys(first + trials.pending))
         try_on_one_cluster(base, trials, on_step, finish)
     if not trials.served:
-        tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
-        raise UsageError(f"hunt: no workload succeeds on {one_line(tested)}, even without faults: {reason}")
-    if trials.one_shot and len(trials.one_shot) < len(base.groups):
+        tested = one_line(base.bin or base.system)
+        first_reason = next(iter(trials.left_out.values()))
+        raise UsageError(f"hunt: no workload succeeds on {tested}, even without faults: {first_reason}")
+    return _apply_trials(space, trials, measurements, say, until), trials
+
+
+def _apply_trials(
+    space: SearchSpace,
+    trials: Trials,
+    measurements: dict[str, Recovery],
+    say: Callable[[str], None],
+    until: float,
+) -> SearchSpace:
+    """Return the search space with what the trials have shown, and ``say`` that. This may update ``trials`` too.
+
+    ``measurements`` has the recoveries that were measured, by their workload.
+    """
+    if trials.one_shot and len(trials.one_shot) < len(space.base.groups):
         say(f"one-shot jobs, which get no faults: {', '.join(trials.one_shot)}")
         space = _without_jobs(space, trials)
     if space.system.is_application:
-        say(f"connections: {', '.join(map(' to '.join, trials.connections)) or 'none'}")
-        return aimed(space, trials.connections), trials
+        connections = [f"{client} to {server}" for client, server in trials.connections]
+        say(f"connections: {', '.join(connections) or 'none'}")
+        return aimed(space, trials.connections)
     if space.system.workloads and (trials.starts_slowly or time.monotonic() > until):
-        trials.served, trials.pending = [*trials.served, *trials.pending], []
+        # Time is short, so the workloads that the client names are trusted without a trial.
+        trials.served = trials.served + trials.pending
+        trials.pending = []
     for line in trial_lines(trials):
         say(line)
-    for workload, found in measurements.items():
-        if planned_s(found) is not None:
-            space = calibrated(space, replace(found, logs=trials.logs), say, workload)
+    for workload, recovery in measurements.items():
+        if planned_s(recovery) is not None:
+            space = calibrated(space, replace(recovery, logs=trials.logs), say, workload)
     served = [name for name in space.workloads if name in trials.served]
-    faults = {family: shapes if trials.led else _unled(shapes) for family, shapes in space.faults.items()}
-    return replace(space, workloads=served, faults=faults), trials
+    faults = dict(space.faults)
+    if not trials.led:
+        faults = {family: _without_election_triggers(shapes) for family, shapes in faults.items()}
+    return replace(space, workloads=served, faults=faults)
 
 
 def _without_jobs(space: SearchSpace, trials: Trials) -> SearchSpace:
-    """Declare the jobs that the trials found, so that they are no nodes, and forget their connections."""
+    """Declare the one-shot jobs that the trials found, so that they are not nodes, and forget their connections."""
     base = space.base
     settings = base.options.get("compose", {})
-    declared = settings | {"one_shot": [*settings.get("one_shot", ()), *trials.one_shot]}
+    one_shot = [*settings.get("one_shot", ()), *trials.one_shot]
+    settings = settings | {"one_shot": one_shot}
+    base = replace(base, options=base.options | {"compose": settings})
     trials.connections = [pair for pair in trials.connections if set(pair).isdisjoint(trials.one_shot)]
-    return replace(space, base=with_groups(replace(base, options=base.options | {"compose": declared})))
+    return replace(space, base=with_groups(base))
 
 
-def _unled(shapes: list[str]) -> list[str]:
+def _without_election_triggers(shapes: list[str]) -> list[str]:
     """Return ``shapes`` without the fault variants that are triggered by a leader election."""
-    parsed = {name: nemeses.parse(name)[1] for name in shapes}
-    return [name for name, shape in parsed.items() if shape is None or not shape.succession]
+    kept = []
+    for name in dict.fromkeys(shapes):
+        _, shape = nemeses.parse(name)
+        if shape is None or not shape.succession:
+            kept.append(name)
+    return kept

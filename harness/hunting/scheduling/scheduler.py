@@ -36,35 +36,37 @@ from harness.planning.traits import traits_of
 from harness.running.verdict import unused_versions
 
 GRACE = 0.02
-"""runs on real clusters are cut off when the hunt is overdue by this share of its time"""
+"""Runs on real clusters are cut off when the hunt is overdue by this share of its time."""
 
 
 class Bounds(msgspec.Struct, frozen=True):
-    """The limits of a search: it stops after ``seconds``, after ``runs`` long and ``short_runs`` short runs, or at
-    the first failure if ``first`` is set.
-
-    Once a run has failed, the last ``shrink_s`` of ``seconds`` are left for shrinking. ``clusters`` is the number of
-    real clusters at once; None: as many as the machine has room for.
-    """
+    """The limits of a search."""
 
     seconds: float
+    """The search stops after this time."""
     runs: int | None = None
+    """If this is set, the search generates at most this many long runs."""
     first: bool = False
+    """If this is true, the search stops at its first failure."""
     short_runs: int | None = None
+    """If this is set, the search generates at most this many short runs."""
     shrink_s: float = 0.0
+    """Once a run has failed, this much of ``seconds`` is left for shrinking."""
     clusters: int | None = 1
+    """This many real clusters run at once. None means as many as the machine has room for."""
 
 
 class Goal(msgspec.Struct, frozen=True):
-    """What a hunt looks for. With the version ``base``, short runs are directed at what has changed since then."""
+    """What a hunt looks for."""
 
     base: str | None = None
+    """If this is set, short runs are directed at the code that has changed since this version."""
     is_wanted: Callable[[RunSpec, str], bool] = lambda _spec, _signature: True
-    """whether a run that fails with this anomaly is such a failure"""
+    """This says whether the hunt looks for a failure, given its run and its signature."""
     stops: Callable[[Job | Batch, object], bool] = lambda _job, _result: False
-    """is given the result of every run and every batch of short runs, and says whether to generate no more"""
+    """This receives the result of every run and of every batch, and says whether to generate no more runs."""
     may_saturate: Callable[[], bool] = lambda: True
-    """whether a run on a real cluster may now take all the CPU time that it gets"""
+    """This says whether a run on a real cluster may now take all the CPU time that it gets."""
 
 
 ANY_FAILURE = Goal()
@@ -78,7 +80,7 @@ class Scheduler(WorkSource, ABC):
     """
 
     first: Planned
-    """the first long run"""
+    """This is the first long run."""
     clusters: SideBySide
     overtime_s = OVERTIME_S
 
@@ -86,17 +88,18 @@ class Scheduler(WorkSource, ABC):
         self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
     ) -> None:
         self._prepared = prepared
-        self.space = replace(prepared.space, observed_failures=[])  # workers need none of their evidence
+        # The space is sent to the workers, which do not need the histories of the observed failures.
+        self.space = replace(prepared.space, observed_failures=[])
         self.real_base = None if self.space.base.simulated else self.space.base
         self.seeds = (seed,)
         self.retries = Retries()
         self.short = ShortRuns()
-        """the totals of the short runs, which only the simulator has"""
+        """These are the totals of the short runs, which only the simulator has."""
         self.directory = Path()
-        """the directory of the hunt, once it has started"""
+        """Once the hunt has started, it keeps its files in this directory."""
         self.long_ended = 0
         self.has_failed = False
-        """whether a run has had a failure that the hunt looks for"""
+        """This is true once a run has had a failure that the hunt looks for."""
         self._goal = goal
         self._is_stopped = False
         self._seed = seed
@@ -104,12 +107,13 @@ class Scheduler(WorkSource, ABC):
         self.progress = progress
         self._long_begun = 0
         self._long_s = 0.0
+        """The long runs that have ended took this long in total."""
         self._planned_runs = 0
         self._until = time.monotonic() + bounds.seconds
         self._has_attempted = False
         self._load = None if self.real_base is None else LoadAccount()
         self._owed: deque[Planned] = deque()
-        """the runs that are executed even if the hunt has reached a limit"""
+        """These runs are executed even if the hunt has reached a limit."""
 
     @property
     def runs(self) -> int:
@@ -120,23 +124,28 @@ class Scheduler(WorkSource, ABC):
         if self._owed:
             return self._owed.popleft()
         search_s = self._search_s(doubtful)
-        if self.is_over() or (self._bounds.first and doubtful) or search_s < 0 or self.retries.is_measuring:
+        # If the rerun confirms a doubtful failure, a hunt for the first failure needs no further run.
+        may_be_over = self._bounds.first and bool(doubtful)
+        if self.is_over() or may_be_over or search_s < 0 or self.retries.is_measuring:
             return None
-        return self._retry(search_s) or self.new_work(search_s)
+        return self._next_retry(search_s) or self.new_work(search_s)
 
     def _search_s(self, doubtful: Iterable[tuple[Job, Entry]]) -> float:
         """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
         reserved_s = sum(self.repeating_s(job.spec, entry) for job, entry in doubtful)
-        # Shrinking gets nowhere without time for a few runs.
         shrink_s = self.shrinking_s() if self._bounds.shrink_s else 0.0
+        # Shrinking gets nowhere without time for a few runs.
         if self.has_failed and shrink_s > 2 * self.expected_s(self.first.spec):
             reserved_s += shrink_s
         return self._until - time.monotonic() - reserved_s
 
-    def _retry(self, search_s: float) -> Planned | None:
-        if spec := self.retries.take(self._planned_runs):
-            return self._planned(Generated(GROUP, self._long_enough(spec, search_s)), GROUP)
-        return None
+    def _next_retry(self, search_s: float) -> Planned | None:
+        """Plan the next run that repeats an observed failure, if one is due."""
+        spec = self.retries.take(self._planned_runs)
+        if spec is None:
+            return None
+        extended = self._long_enough(spec, search_s)
+        return self._planned(Generated(GROUP, extended), GROUP)
 
     @abstractmethod
     def new_work(self, search_s: float) -> Planned | Batch | None:
@@ -151,20 +160,25 @@ class Scheduler(WorkSource, ABC):
         self._follow(self._prepared.space.observed_failures)
 
     def _follow(self, failures: Iterable[ObservedFailure]) -> None:
+        """Queue retries of failures that were observed outside the hunt's runs, and tell the user."""
         for line in self.retries.add(failures, self.directory):
             self.progress.note(line)
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
-        if not self._counts(job, entry):
+        counts = self._settle_retry(job, entry)
+        if not counts:
             return False
-        if entry.number >= 0 and entry.group != SHORT:
+        is_long_run = entry.number >= 0 and entry.group != SHORT  # known failures have negative numbers
+        if is_long_run:
             self.long_ended += 1
             self._long_s += entry.elapsed_s
-            self.has_failed |= any(self._goal.is_wanted(job.spec, one.sign) for one in entry.failures)
-        self._is_stopped |= self._goal.stops(job, entry)
+            if any(self._goal.is_wanted(job.spec, failure.sign) for failure in entry.failures):
+                self.has_failed = True
+        if self._goal.stops(job, entry):
+            self._is_stopped = True
         return True
 
-    def _counts(self, job: Job, entry: Entry) -> bool:
+    def _settle_retry(self, job: Job, entry: Entry) -> bool:
         """Settle the observed failure that a run has retried, if any, and return whether the run counts.
 
         A run that repeats a failure of the preparation does not count if the cluster was only slower than the run
@@ -175,7 +189,8 @@ class Scheduler(WorkSource, ABC):
         if late_s is None:
             return True
         recovery_s = max(late_s, self.space.base.recovery_s or 0.0)
-        self.space = replace(self.space, base=replace(self.space.base, recovery_s=recovery_s))
+        base = replace(self.space.base, recovery_s=recovery_s)
+        self.space = replace(self.space, base=base)
         self.progress.note(
             f"this time the cluster served again after {late_s:.1f} s; recovery time: {recovery_s:.1f} s"
         )
@@ -199,8 +214,10 @@ class Scheduler(WorkSource, ABC):
 
     def within_s(self) -> float:
         left_s = self._until + GRACE * self._bounds.seconds - time.monotonic()
-        is_first = self.real_base is not None and not self._has_attempted
-        return max(0.0, left_s) + OVERTIME_S if is_first else left_s
+        is_first_real_run = self.real_base is not None and not self._has_attempted
+        if is_first_real_run:
+            return max(0.0, left_s) + OVERTIME_S
+        return left_s
 
     def repeating_s(self, spec: RunSpec, failed: Entry) -> float:
         """Estimate the real time that the repetition of a failed run takes."""
@@ -212,42 +229,51 @@ class Scheduler(WorkSource, ABC):
         return self._bounds.shrink_s
 
     def covers(self, failure: RunSpec) -> bool:
-        judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
-        judged.discard("checker.any_fault=True")  # the first pass sets it, and it makes no run invalid
-        return (
-            failure.workload in self.space.workloads
-            and families(failure) <= self.space.faults.keys()
-            # Rounds inject faults of many types, so a hunt that is limited to some has no such runs.
-            and not (self.space.nemesis and rounds_of(failure))
-            # Only checker options must match; other settings are randomized.
-            and judged <= set(settings(self.space.base))
-        )
+        checker_options = {setting for setting in settings(failure) if setting.startswith("checker.")}
+        # The first pass sets this option, and it makes no run invalid.
+        checker_options.discard("checker.any_fault=True")
+        if failure.workload not in self.space.workloads:
+            return False
+        if not families(failure).issubset(self.space.faults):
+            return False
+        # Rounds inject faults of many types, so a hunt that is limited to some has no such runs.
+        if self.space.nemesis and rounds_of(failure):
+            return False
+        # Only checker options must match; other settings are randomized.
+        return checker_options.issubset(settings(self.space.base))
 
     def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
         """A hunt passes if no run is invalid or awaits confirmation, and at most half are unknown."""
         tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.skipped
-        is_stopped = self._bounds.first and any(run.verdict == "invalid" for run in runs)
-        tried.unconfirmed = self.retries.unconfirmed("omit --first" if is_stopped else "allow more --minutes")
-        tried.unconfirmed += [f"{run.why} (see {run.folder})" for run in runs if run.undecided == "starved"]
-        # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
-        tried.unconfirmed += [
-            f"{run.why} (see {run.folder})"
-            for run in runs
-            if run.undecided == "run" and traits_of(run.env).is_guest
-        ]
+        tried.unconfirmed = self._unconfirmed_failures(runs)
         if self._load is not None:
-            tried.starvation = self._load.starvation([run.use for run in runs if run.use is not None])
+            uses = [run.use for run in runs if run.use is not None]
+            tried.starvation = self._load.starvation(uses)
         overview = lines(runs, tried, together=True) if is_final else []
-        is_other_version = any(run.undecided == unused_versions.NAME for run in runs)
-        return Summary(Gate(unknown=0 if is_other_version else self.runs // 2), tried, tuple(overview))
+        has_unused_version = any(run.undecided == unused_versions.NAME for run in runs)
+        unknown_max = 0 if has_unused_version else self.runs // 2
+        return Summary(Gate(unknown=unknown_max), tried, tuple(overview))
+
+    def _unconfirmed_failures(self, runs: list[Entry]) -> list[str]:
+        """Describe each possible failure that the hunt could neither confirm nor rule out."""
+        stopped_at_first = self._bounds.first and any(run.verdict == "invalid" for run in runs)
+        remedy = "omit --first" if stopped_at_first else "allow more --minutes"
+        not_retried = self.retries.unconfirmed(remedy)
+        starved = [run for run in runs if run.undecided == "starved"]
+        # A program that spins or takes all memory ends its guest, where it would otherwise have failed a check.
+        lost_guest = [run for run in runs if run.undecided == "run" and traits_of(run.env).is_guest]
+        undecided = [f"{run.why} (see {run.folder})" for run in starved + lost_guest]
+        return not_retried + undecided
 
     def _needed_minutes(self, left: Iterable[RunSpec]) -> int:
         """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are ``left``."""
         runs_s = [self.expected_s(spec) for spec in left]
+        # The runs share the clusters, but together they take at least as long as the longest.
         left_s = max(sum(runs_s) / self.clusters.limit, *runs_s)
         preparation_s = self._prepared.use.elapsed_s if self._prepared.use else self._prepared.trials.start_s
-        searched_s = time.monotonic() - (self._until - self._bounds.seconds)
+        search_began = self._until - self._bounds.seconds
+        searched_s = time.monotonic() - search_began
         return math.ceil((preparation_s + searched_s + left_s) / 60)
 
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
@@ -260,19 +286,23 @@ class Scheduler(WorkSource, ABC):
 
         Its size also decides how many clusters fit side by side.
         """
-        most = most_clusters(self.real_base, self.space.system) if self.real_base else 1
-        use, start_s = self._prepared.use, self._prepared.trials.start_s
-        self.clusters = SideBySide(self._bounds.clusters, use, most, start_s, run.spec.nodes)
-        if self._bounds.runs == 0 or self._prepared.space.observed_failures:
-            return Planned(0, 1, "", "valid", run.spec)
-        self._owed.append(self._planned(run))
-        return self._owed[0]
+        clusters_max = most_clusters(self.real_base, self.space.system) if self.real_base else 1
+        start_s = self._prepared.trials.start_s
+        self.clusters = SideBySide(
+            self._bounds.clusters, self._prepared.use, clusters_max, start_s, run.spec.nodes
+        )
+        begins_with_it = self._bounds.runs != 0 and not self._prepared.space.observed_failures
+        if not begins_with_it:
+            return Planned(number=0, cell=1, group="", expect="valid", spec=run.spec)
+        planned = self._planned(run)
+        self._owed.append(planned)
+        return planned
 
     def _planned(self, run: Generated, group: str = "") -> Planned:
-        """Give a run the next number, and a cell of its own. One without a ``group`` is a new long run."""
+        """Give a run the next number, and a cell of its own. A run without a ``group`` is a new long run."""
         number = self._planned_runs
         self._planned_runs += 1
         if not group:
             self._long_begun += 1
             self.seeds = (self._seed, run.spec.seed)
-        return Planned(number, number + 1, group, "valid", run.spec, recipe=run.recipe)
+        return Planned(number, cell=number + 1, group=group, expect="valid", spec=run.spec, recipe=run.recipe)

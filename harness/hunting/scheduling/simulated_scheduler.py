@@ -1,4 +1,8 @@
-"""Schedules a simulated hunt: batches of short runs take most of the time, with long runs between them."""
+"""Schedules a simulated hunt: batches of short runs take most of the time, with long runs between them.
+
+A batch is one job for a worker. A series is a range of seeds whose batches run one after another, because each batch
+passes its corpus on to the next. Several series can be under way at once.
+"""
 
 from __future__ import annotations
 
@@ -23,30 +27,36 @@ from harness.hunting.simulating import code_coverage, execute_short_runs
 from nemeses.aiming import aim
 
 BATCH = 50
-"""short runs in one job for a worker"""
+"""A batch has this many short runs."""
 RUNS_MIN = 2 * BATCH
 """A hunt with fewer short runs finishes its batches even if its time is up, so that it can give a verdict."""
 SERIES = 100_000
-"""short runs in a series, whose batches follow one another and share a corpus"""
+"""A series has at most this many short runs."""
 SERIES_AT_ONCE = 8
-"""a stated number of short runs is divided into this many series, so that several workers can take part"""
+"""A stated number of short runs is divided into this many series, so that several workers can take part."""
 SERIES_MIN = 500
-"""the least length of such a series"""
+"""When short runs are divided into series, each but the last gets at least this many."""
 LONG_SHARE = 0.2
-"""the share of the time that goes into long runs"""
-DIRECTED_BATCH, DIRECTED_LONG_SHARE = 25, 0.1
-"""the same in a hunt of a change, whose short runs are slower, and are the only ones that aim at it"""
+"""This share of the time goes into long runs."""
+DIRECTED_BATCH = 25
+"""In a hunt of a change, a batch has only this many short runs, because they are slower."""
+DIRECTED_LONG_SHARE = 0.1
+"""In a hunt of a change, long runs get only this share of the time, because they do not aim at the change."""
 SHORT_PER_LONG = 25
-"""short runs for each long one, if only the long runs are limited in number"""
+"""If only the long runs are limited in number, there are this many short runs for each."""
 MEASURED = 20
-"""code coverage is measured in one of this many batches"""
+"""Code coverage is measured in one of this many batches."""
 FIRST_MEASURED = 4
-"""the first of these in a hunt that only time limits. Measuring halves the speed, and most failures come earlier"""
+"""If only time limits a hunt, code coverage is first measured in the batch with this number.
+
+Measuring halves the speed, and most failures are found in earlier batches.
+"""
 LAST_BATCH_S = 30
 """A batch that begins with less time left may be the last, so it is measured if none has been."""
 KEPT = 3
-"""how many failed short runs of each kind are repeated with files; the others are only counted"""
+"""This many failed short runs of each kind are repeated with files. The others are only counted."""
 UNLIMITED_JOBS = 1 << 30
+"""This stands for the number of jobs in a hunt whose long runs are not limited in number."""
 
 
 class SimulatedScheduler(Scheduler):
@@ -56,48 +66,59 @@ class SimulatedScheduler(Scheduler):
         self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
     ) -> None:
         super().__init__(prepared, seed, bounds, progress, goal)
-        space = self.space
-        self._differing: set[int] = set()
+        self._differing_seeds: set[int] = set()
+        """In the short runs with these seeds, the goal's ``base`` would have acted differently."""
         self._batch_runs = BATCH if goal.base is None else DIRECTED_BATCH
         self._long_share = LONG_SHARE if goal.base is None else DIRECTED_LONG_SHARE
         self._short_s = 0.0
-        self._short_max = bounds.short_runs
-        if space.nemesis and all(aim(name, space.places).length_ms for name in space.nemesis):
-            self._short_max = 0  # a short run chooses the lengths of its faults itself
-        elif self._short_max is None and bounds.runs:
-            self._short_max = SHORT_PER_LONG * bounds.runs
+        """The batches that have ended took this long in total."""
+        self._short_max = self._short_runs_allowed()
         self._short_begun = 0
-        """how many short runs belong to the series that have begun"""
-        self._series: deque[tuple[range, Corpus | None]] = deque()
-        """the series that wait for a worker, as their remaining seeds and their corpus"""
-        self._continued: dict[str, range] = {}
-        """the name of a batch in progress -> the seeds of its series after it"""
+        """This many short runs belong to the series that have begun."""
+        self._waiting_series: deque[tuple[range, Corpus | None]] = deque()
+        """These series wait for a worker. Each is given by its remaining seeds and its corpus."""
+        self._seeds_after_batch: dict[str, range] = {}
+        """This maps the name of each batch in progress to the seeds that remain in its series."""
         self._batches = 0
         self._first_measured = FIRST_MEASURED
-        self._kept: Counter[tuple[str, bool]] = Counter()
+        self._short_failures: Counter[tuple[str, bool]] = Counter()
+        """This counts the failed short runs by their signature, and by whether the hunt looks for them."""
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
-        self.first = self._first_run(long_run(space, seed))
+        self.first = self._first_run(long_run(self.space, seed))
         self._postponed: deque[Planned] = deque()
-        """the first long run, while it waits for the end of a batch, which finds most failures sooner"""
+        """The first long run waits here until a batch has ended, because a batch finds most failures sooner."""
         if self._short_max is None and self._owed:
             self._postponed.append(self._owed.pop())
-        self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
+        if bounds.runs:
+            batches = (self._short_max or 0) // BATCH
+            self.simulated_jobs = bounds.runs + batches
+        else:
+            self.simulated_jobs = UNLIMITED_JOBS
+
+    def _short_runs_allowed(self) -> int | None:
+        """Return the most short runs that the hunt may have, or None if only time limits them."""
+        faults = self.space.nemesis
+        if faults and all(aim(name, self.space.places).length_ms for name in faults):
+            return 0  # the user has stated the length of every fault, but a short run chooses lengths itself
+        if self._bounds.short_runs is None and self._bounds.runs:
+            return SHORT_PER_LONG * self._bounds.runs
+        return self._bounds.short_runs
 
     @property
     def differing(self) -> int:
         """In how many short runs the goal's ``base`` would have acted differently. Branches of one run count once."""
-        return len(self._differing)
+        return len(self._differing_seeds)
 
     @property
     def cpu_share(self) -> float:
-        """The share of their time in which the batches of short runs had a core. They wait for nothing else."""
+        """The share of their time in which the batches had a core. They wait for nothing else."""
         return self.short.cpu_s / self._short_s if self._short_s else 1.0
 
     def start(self, directory: Path) -> None:
         super().start(directory)
         # A hunt makes one run however little time it has. That is the retry of an observed failure, if any.
-        if retry := self._retry(0.0):
+        if retry := self._next_retry(0.0):
             self._owed.append(retry)
 
     def next(self, doubtful: Collection[tuple[Job, Entry]]) -> Planned | Batch | None:
@@ -107,39 +128,58 @@ class SimulatedScheduler(Scheduler):
         return work
 
     def new_work(self, search_s: float) -> Planned | Batch | None:
-        if self._postponed and self._short_s:
+        has_batch_ended = self._short_s > 0
+        if self._postponed and has_batch_ended:
             return self._postponed.pop()
         if self._long_is_due():
-            return self._planned(long_run(self.space, self._seed + self._long_begun))
-        return self._batch(search_s) if self._has_short_runs_left() else None
+            seed = self._seed + self._long_begun
+            return self._planned(long_run(self.space, seed))
+        if self._has_short_runs_left():
+            return self._next_batch(search_s)
+        return None
 
     def _has_short_runs_left(self) -> bool:
-        return bool(self._series) or self._short_max is None or self._short_begun < self._short_max
+        if self._waiting_series or self._short_max is None:
+            return True
+        return self._short_begun < self._short_max
 
     def _long_is_due(self) -> bool:
+        """Return whether the next job should be a long run."""
         if self._bounds.runs is not None:
             # A stated number of long runs comes first, so that short ones never take their time.
             return self._long_begun < self._bounds.runs
         if not self._has_short_runs_left():
+            # A hunt ends with its last short run. If it has none at all, long runs take all its time.
             return self._short_max == 0
-        spent_s = self._long_begun * self._long_s / self.long_ended if self.long_ended else math.inf
-        return spent_s * (1 - self._long_share) < self._short_s * self._long_share
+        if not self.long_ended:
+            return False  # it is not yet known how long one takes
+        # Long runs that are still under way are assumed to take the mean time.
+        long_s = self._long_begun * self._long_s / self.long_ended
+        short_share = 1 - self._long_share
+        return long_s * short_share < self._short_s * self._long_share
 
-    def _batch(self, search_s: float) -> Batch:
-        """Return the next batch of a series that waits, or the first of a new one."""
-        seeds, corpus = self._series.popleft() if self._series else (self._new_series(), None)
+    def _next_batch(self, search_s: float) -> Batch:
+        """Return the next batch of a series that waits, or the first batch of a new series."""
+        if self._waiting_series:
+            seeds, corpus = self._waiting_series.popleft()
+        else:
+            seeds, corpus = self._new_series(), None
         name = f"{SHORT} runs from seed {seeds[0]}"
-        self._continued[name] = seeds[self._batch_runs :]
+        self._seeds_after_batch[name] = seeds[self._batch_runs :]
         self._batches += 1
-        if self._short_max is not None or search_s < LAST_BATCH_S:
+        may_be_last = self._short_max is not None or search_s < LAST_BATCH_S
+        if may_be_last:
             self._first_measured = min(self._first_measured, self._batches)
+        measures_coverage = self._goal.base is None and self._batches % MEASURED == self._first_measured
+        # If the hunt goes on after a failure, that one was not wanted, and more of its kind will come.
+        stops_at_failure = self._bounds.first and not self._short_failures
         work = partial(
             execute_short_runs.batch,
             self.space,
             seeds[: self._batch_runs],
             corpus,
-            first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
-            measure=self._goal.base is None and self._batches % MEASURED == self._first_measured,
+            first=stops_at_failure,
+            measure=measures_coverage,
             base=self._goal.base,
             limit_s=search_s if self.short.runs >= RUNS_MIN else math.inf,
         )
@@ -150,36 +190,42 @@ class SimulatedScheduler(Scheduler):
         length = SERIES
         if self._short_max is not None:
             share = max(SERIES_MIN, self._short_max // SERIES_AT_ONCE)
-            length = min(SERIES, share, self._short_max - self._short_begun)
-        first = self._seed + self._short_begun
+            remaining = self._short_max - self._short_begun
+            length = min(SERIES, share, remaining)
+        first_seed = self._seed + self._short_begun
         self._short_begun += length
-        return range(first, first + length)
+        return range(first_seed, first_seed + length)
 
     def batch_ended(self, batch: Batch, result: object) -> None:
         assert isinstance(result, execute_short_runs.Made)
         self.short.add(result.totals)
         self._short_s += result.elapsed_s
         self._measured += result.measured
-        self._differing |= result.differing
+        self._differing_seeds |= result.differing
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
         for run, signature in result.failed:
             self.short_run_failed(run, signature)
-        self._is_stopped |= self._goal.stops(batch, result)
+        if self._goal.stops(batch, result):
+            self._is_stopped = True
         self.progress.counted(self.short)
-        if seeds := self._continued.pop(batch.name):
-            self._series.append((seeds, result.corpus))
+        remaining_seeds = self._seeds_after_batch.pop(batch.name)
+        if remaining_seeds:
+            self._waiting_series.append((remaining_seeds, result.corpus))
 
     def short_run_failed(self, run: Generated, signature: str) -> None:
-        """Have a run repeated with files, unless enough of its kind have been."""
+        """Queue a failed short run to be repeated with files, unless enough of its kind have been."""
         is_wanted = self._goal.is_wanted(run.spec, signature)
-        self.has_failed |= is_wanted
-        self._kept[signature, is_wanted] += 1
-        if self._kept[signature, is_wanted] <= (1 if self._bounds.first else KEPT):
+        if is_wanted:
+            self.has_failed = True
+        self._short_failures[signature, is_wanted] += 1
+        repeated_max = 1 if self._bounds.first else KEPT
+        if self._short_failures[signature, is_wanted] <= repeated_max:
             self._owed.append(self._planned(run, SHORT))
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:
-        found = tried(self.space, runs, self.short)
+        coverage = tried(self.space, runs, self.short)
         if is_final and self._arcs:  # the analysis is too slow to repeat after every run
-            found.code = code_coverage.analysed(code_coverage.sources(self.space), self._arcs, self._measured)
-        return found
+            sources = code_coverage.sources(self.space)
+            coverage.code = code_coverage.analysed(sources, self._arcs, self._measured)
+        return coverage
