@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
 from itertools import count
-from typing import Any, cast
+from typing import Any
 
 from harness.campaigns.defining.campaign import CLUSTERS_MAX
 from harness.campaigns.executing.cluster_concurrency import (
@@ -24,54 +24,63 @@ from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import ResourceMeter, Use
 from harness.shrinking.real_search import Clusters, Shown, Work
 
-UNMEASURED = Use(1.0, CPU_SHARE, 1)
-"""what a cluster is assumed to use at first, which allows one for each CPU"""
+UNMEASURED = Use(elapsed_s=1.0, cpu_s=CPU_SHARE, memory_mb=1)
+"""Until a cluster has been measured, it is assumed to use this much, which allows one for each CPU."""
 
 
 @contextmanager
 def clusters_for(spec: RunSpec, clusters: int | None, use: Use | None = None) -> Iterator[Clusters]:
     """Yield a pool for runs like ``spec``, which had this ``use``. ``clusters`` is the user's number, if any."""
-    most = most_clusters(spec)
-    if spec.simulated or 1 in (clusters, most):
+    clusters_max = most_clusters(spec)
+    if spec.simulated or clusters == 1 or clusters_max == 1:
         yield Clusters()
         return
     with LocalPool(CLUSTERS_MAX) as workers:
-        yield _Pool(spec, workers, SideBySide(clusters, use or UNMEASURED, most, nodes=spec.nodes))
+        side_by_side = SideBySide(clusters, use or UNMEASURED, clusters_max, nodes=spec.nodes)
+        yield _Pool(spec, workers, side_by_side)
 
 
 class _Pool(Clusters):
-    def __init__(self, spec: RunSpec, workers: LocalPool, pace: SideBySide) -> None:
-        self._spec, self._workers, self._pace = spec, workers, pace
+    """Executes runs on real clusters side by side, each in a worker."""
+
+    def __init__(self, spec: RunSpec, workers: LocalPool, side_by_side: SideBySide) -> None:
+        self._spec = spec
+        self._workers = workers
+        self._side_by_side = side_by_side
         self._numbers = count()
         self._names: dict[Future[Any], str] = {}
+        """This has the name by which ``_side_by_side`` knows each run that is under way."""
 
     def has_room(self) -> bool:
-        return self._pace.has_room()
+        return self._side_by_side.has_room()
 
     def begin(self, work: Work) -> Future[Any]:
         name = str(next(self._numbers))
-        future = self._workers.begin(Batch(name, partial(_metered, work, self._pace.begin(name)), self._spec))
+        delay_s = self._side_by_side.begin(name)
+        batch = Batch(name, partial(_execute_and_meter, work, delay_s), self._spec)
+        future = self._workers.begin(batch)
         self._names[future] = name
         return future
 
     def ended(self, future: Future[Any]) -> Shown:
         name = self._names.pop(future)
+        signatures: Shown
         try:
-            shown, use = future.result()
+            signatures, use = future.result()
         except DiedError:
-            shown = None
-        shared = self._pace.end(name, None if shown is None else use)
-        if (
-            shown
-            and shared
-            and is_overloaded(use)
-            and is_timing(shown[0], self._spec.eventually, self.timing)
-        ):
+            signatures = None
+        if signatures is None:
+            self._side_by_side.end(name)
+            return None
+        shared_machine = self._side_by_side.end(name, use)
+        failed_under_load = bool(signatures) and shared_machine and is_overloaded(use)
+        if failed_under_load and is_timing(signatures[0], self._spec.eventually, self.timing):
             self.starved = True
-        return cast("Shown", shown)
+        return signatures
 
 
-def _metered(work: Work, delay_s: float) -> tuple[Shown, Use]:
+def _execute_and_meter(work: Work, delay_s: float) -> tuple[Shown, Use]:
+    """In a worker, execute one run after ``delay_s``. Return its result and the resources that it used."""
     with ResourceMeter(scratch_prefix()) as meter:
         shown = work(delay_s)
     return shown, meter.use

@@ -15,7 +15,7 @@ class Distinct(NamedTuple):
     """A failure, and the runs that show it. If it is the worst failure of some runs, those come first."""
 
     forms: list[Identity]
-    """how each of the runs shows it"""
+    """For each of the ``runs``, this has the form in which it shows the failure."""
     runs: list[Entry]
 
     @property
@@ -26,42 +26,72 @@ class Distinct(NamedTuple):
     def example(self) -> Entry:
         """The entry of its first run, as if that had no other failure."""
         run = self.runs[0]
-        return replace(run, sign=self.identity.sign, identities=[self.identity]) if run.identities else run
+        if not run.identities:
+            return run
+        return replace(run, sign=self.identity.sign, identities=[self.identity])
+
+
+class _Occurrence(NamedTuple):
+    """One failure in one run."""
+
+    rank: int
+    """This is the failure's position among those of its run. The worst has rank 0."""
+    identity: Identity
+    run: Entry
 
 
 def distinct(entries: Iterable[Entry]) -> list[Distinct]:
     """Return the distinct failures of these runs."""
-    shown = [(rank, one, run) for run in entries for rank, one in enumerate(run.failures)]
-    shown.sort(key=lambda item: item[0])
-    linked = _linked_anomalies(one for _, one, _ in shown)
-    found: list[Distinct] = []
-    for _, identity, run in shown:
-        for forms, alike in found:
-            if forms[0].matches(identity) or _are_linked(forms[0], identity, linked):
-                forms.append(identity)
-                alike.append(run)
-                break
+    occurrences = [
+        _Occurrence(rank, identity, run) for run in entries for rank, identity in enumerate(run.failures)
+    ]
+    occurrences.sort(key=lambda occurrence: occurrence.rank)
+    linked = _linked_anomalies(occurrence.identity for occurrence in occurrences)
+    failures: list[Distinct] = []
+    for _, identity, run in occurrences:
+        same = _find_same(failures, identity, linked)
+        if same is None:
+            failures.append(Distinct([identity], [run]))
         else:
-            found.append(Distinct([identity], [run]))
-    return found
+            same.forms.append(identity)
+            same.runs.append(run)
+    return failures
 
 
-def _types(identity: Identity) -> set[str]:
-    """Return the anomalies of a failure's own checker, without its name, as several checkers share them."""
-    checker = identity.sign.partition(":")[0] + ":"
-    return {signature.removeprefix(checker) for signature in identity.signs if signature.startswith(checker)}
+def _find_same(failures: list[Distinct], identity: Identity, linked: list[set[str]]) -> Distinct | None:
+    """Return the first of ``failures`` of which ``identity`` is another form, if any."""
+    for failure in failures:
+        if failure.identity.matches(identity) or _are_linked(failure.identity, identity, linked):
+            return failure
+    return None
+
+
+def _anomaly_types(identity: Identity) -> set[str]:
+    """Return the anomalies that a failure's own checker reported.
+
+    They lack the checker's name, because several checkers report the same anomalies.
+    """
+    checker, _, _ = identity.sign.partition(":")
+    prefix = f"{checker}:"
+    return {signature.removeprefix(prefix) for signature in identity.signs if signature.startswith(prefix)}
 
 
 def _linked_anomalies(failures: Iterable[Identity]) -> list[set[str]]:
     """Divide the anomalies of isolation into groups. Those that came together in some run are in one group."""
     groups: list[set[str]] = []
-    for types in (_types(one) for one in failures if one.of_transactions):
-        joined = types.union(*(group for group in groups if group & types))
-        groups = [*(group for group in groups if not group & types), joined]
+    for failure in failures:
+        if not failure.of_transactions:
+            continue
+        types = _anomaly_types(failure)
+        overlapping = [group for group in groups if group & types]
+        groups = [group for group in groups if not group & types]
+        groups.append(types.union(*overlapping))
     return groups
 
 
-def _are_linked(one: Identity, other: Identity, groups: Iterable[set[str]]) -> bool:
-    if not (one.of_transactions and other.of_transactions):
+def _are_linked(first: Identity, second: Identity, groups: Iterable[set[str]]) -> bool:
+    """Return whether both are failures of isolation, and all their anomalies are in one of the ``groups``."""
+    if not (first.of_transactions and second.of_transactions):
         return False
-    return any(group >= _types(one) | _types(other) for group in groups)
+    types = _anomaly_types(first) | _anomaly_types(second)
+    return any(types <= group for group in groups)

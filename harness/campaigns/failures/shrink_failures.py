@@ -20,10 +20,10 @@ from harness.storage.shrunk import Shrunk
 from splitbrain_io.printable import printable
 
 CAMPAIGN_S = 20.0
-"""the time limit for shrinking the failures of a campaign"""
+"""Shrinking the failures of a campaign may take this long."""
 
 OnProgress = Callable[[RunSpec, int], None]
-"""is called with the smallest failing run so far, and the number of runs that were tried"""
+"""Such a function receives the smallest failing run so far, and the number of runs that were tried."""
 
 
 class Minimized(msgspec.Struct, frozen=True):
@@ -32,9 +32,9 @@ class Minimized(msgspec.Struct, frozen=True):
     run: Entry
     directory: Path
     smallest: Path | None = None
-    """the directory of a smaller run that fails in the same way, if one was found"""
+    """If a smaller run was found that fails in the same way, it is in this directory."""
     outcome: Shrunk | None = None
-    """None if the run was not shrunk"""
+    """This is None if the run was not shrunk."""
 
 
 def no_progress() -> AbstractContextManager[OnProgress]:
@@ -60,27 +60,29 @@ def minimized(
     until = time.monotonic() + time_s
     for number, run in enumerate(failures):
         now = time.monotonic()
+        failures_left = len(failures) - number
+        equal_share_s = (until - now) / failures_left
+        # On a real cluster, a failure gets the time for two runs even if that is more than its share.
         one_run_s = 0.0 if traits_of(run.env).is_simulated else run.elapsed_s
-        share_s = max((until - now) / (len(failures) - number), 2 * one_run_s)
+        share_s = max(equal_share_s, 2 * one_run_s)
+        worst_failure = run.identities[0] if run.identities else None
         directory = campaign / run.folder
         result = Minimized(run, directory)
         # A run that cannot be shrunk must not make the campaign fail.
-        with (
-            suppress(UsageError, HarnessError),
-            progress() as on_progress,
-            clusters_for(load_spec(directory)[0], clusters, run.use) as pool,
-        ):
-            smallest, outcome = shrink(
-                directory,
-                jobs,
-                on_progress,
-                until=min(until, now + share_s),
-                report=report,
-                clusters=pool,
-                failure=next(iter(run.identities), None),
-            )
-            result = Minimized(run, directory, smallest, outcome)
-            _add_to_summary(campaign, run, outcome)
+        with suppress(UsageError, HarnessError), progress() as on_progress:
+            spec = load_spec(directory)[0]
+            with clusters_for(spec, clusters, run.use) as pool:
+                smallest, outcome = shrink(
+                    directory,
+                    jobs,
+                    on_progress,
+                    until=min(until, now + share_s),
+                    report=report,
+                    clusters=pool,
+                    failure=worst_failure,
+                )
+                result = Minimized(run, directory, smallest, outcome)
+                _add_to_summary(campaign, run, outcome)
         yield result
 
 

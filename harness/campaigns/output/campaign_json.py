@@ -26,8 +26,11 @@ class State(msgspec.Struct, kw_only=True):
     state: Literal["running", "finished"]
     started: str
     seeds: str
+    """This is the range of the runs' seeds, as text."""
     digest: str
+    """This is the SHA-256 of the plan. A campaign can be resumed only while its plan is the same."""
     code: int
+    """This is the campaign's exit code."""
     gate: StoredGate
     figures: Figures
     hunts: list[Hunt] = []
@@ -35,8 +38,8 @@ class State(msgspec.Struct, kw_only=True):
     baseline: list[Entry]
     trend: list[Figures]
     known: list[Recurrence] = []
-    """what became of the failures that earlier campaigns found, and which failures are new"""
+    """This says what became of the failures that earlier campaigns found, and which failures are new."""
     tried: Tried | None = None
-    """what the runs have tested, if the campaign is a hunt (it draws its runs at random)"""
+    """If the campaign is a hunt, which chooses its runs randomly, this says what they have tested."""
     interrupted: bool = False
-    """whether the campaign has stopped before its end"""
+    """This is true if the campaign stopped before its end."""

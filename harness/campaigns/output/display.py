@@ -24,15 +24,22 @@ from splitbrain_io.printable import printable
 from splitbrain_io.progress import PREFIX, status_line
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
+"""Each verdict is shown in this colour."""
 TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
+"""Each standing is shown in this colour in the table of results."""
 
 
 def _standing(entry: Entry) -> Standing:
-    """Count the retry of a known failure by its verdict, because the user hopes that it passes."""
-    return entry.verdict if entry.number <= FIRST else entry.standing
+    """Return how the line of progress counts a run.
+
+    The retry of a known failure is counted by its verdict, because the user hopes that it passes.
+    """
+    is_retry = entry.number <= FIRST
+    return entry.verdict if is_retry else entry.standing
 
 
 def run_line(entry: Entry) -> str:
+    """Describe a run in one line. An unexpected outcome gets more lines, with its reason and its replay command."""
     label = f"{entry.group}: {entry.label}" if entry.group else entry.label
     counts = f"{entry.ok:,} of {entry.operations:,} ok"
     text = f"{entry.verdict:<8}{label}  seed {entry.seed}  {counts}  {entry.elapsed_s:.2f} s"
@@ -63,20 +70,20 @@ class CampaignProgress:
     """Counts the finished runs in the line of progress. Under ``--verbose``, each also gets a line of its own."""
 
     def __init__(self, planned: Sequence[Planned] = ()) -> None:
-        self._left = TimeLeft(planned)
+        self._time_left = TimeLeft(planned)
         self._total = 0
         self._done = RunTally()
-        self._signatures: set[str] = set()
+        self._announced_signatures: set[str] = set()
         self._under_way: list[str] = []
-        self._line = ExitStack()
+        self._status_line = ExitStack()
         self._show: Callable[[str], None] = lambda _: None
 
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
         self._total = total
         for entry in done:
             self._done.add(_standing(entry))
-            self._left.skip(entry)
-        self._show = self._line.enter_context(status_line(f"starting {name}"))
+            self._time_left.skip(entry)
+        self._show = self._status_line.enter_context(status_line(f"starting {name}"))
 
     def started(self, folder: str) -> None:
         self._under_way.append(folder)
@@ -85,7 +92,8 @@ class CampaignProgress:
     def waiting(self) -> None:
         results = f": {self._done.brief}" if self._done.runs else ""
         running = f"; running: {', '.join(self._under_way)}" if self._under_way else ""
-        self._show(f"{self._done.runs}/{self._total} done{results}{self._left.suffix}{running}")
+        done = f"{self._done.runs}/{self._total} done"
+        self._show(f"{done}{results}{self._time_left.suffix}{running}")
 
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]
@@ -93,28 +101,29 @@ class CampaignProgress:
             detail(text)
 
     def finished(self, entry: Entry, remaining: int) -> None:
-        self.note("", entry.folder)
+        self.note("", ended=entry.folder)
         self._done.add(_standing(entry))
-        self._left.finished(entry)
+        self._time_left.finished(entry)
         self._total = self._done.runs + remaining
         if is_verbose():
             number = f"[{entry.number + 1}] " if entry.number >= 0 else ""
             say(f"{self._done.runs:>5}/{self._total} done  {number}{run_line(entry)}")
-        elif entry.standing == "invalid" and entry.sign not in self._signatures:
-            self._signatures.add(entry.sign)
+        elif entry.standing == "invalid" and entry.sign not in self._announced_signatures:
+            self._announced_signatures.add(entry.sign)
             announce(entry, console())
         self.waiting()
 
     def end(self) -> None:
-        self._line.close()
+        self._status_line.close()
 
 
-def _result(cell: Cell | None, folder: Path) -> Text:
+def _result_text(cell: Cell | None, folder: Path) -> Text:
     """Return a cell's result, which a terminal links to its run's report."""
     if cell is None:
         return Text("not run", "dim")
     link = (folder / cell.report).absolute().as_uri() if cell.report else None
-    return Text.assemble((cell.result, Style(color=TONES[cell.tone], bold=True, link=link)))
+    style = Style(color=TONES[cell.tone], bold=True, link=link)
+    return Text.assemble((cell.result, style))
 
 
 def show_results(console: Console, table: FaultTable, folder: Path) -> None:
@@ -122,11 +131,18 @@ def show_results(console: Console, table: FaultTable, folder: Path) -> None:
     grid = Table(box=None, pad_edge=False)
     grid.add_column(overflow="fold")
     for column in table.columns:
-        namesakes = [other for other in table.columns if other.system == column.system]
-        differences = [one for one in column.details if any(one not in other.details for other in namesakes)]
-        grid.add_column(Text(printable("\n".join([column.system, *differences]))), overflow="fold")
+        # The heading has only the details that tell this column from another one of the same system.
+        same_system = [other for other in table.columns if other.system == column.system]
+        differences = [
+            setting
+            for setting in column.details
+            if any(setting not in other.details for other in same_system)
+        ]
+        heading = "\n".join([column.system, *differences])
+        grid.add_column(Text(printable(heading)), overflow="fold")
     for label, cells in table.rows.items():
-        grid.add_row(Text(printable(label)), *(_result(cell, folder) for cell in cells))
+        results = [_result_text(cell, folder) for cell in cells]
+        grid.add_row(Text(printable(label)), *results)
     console.print(grid, soft_wrap=False)
 
 
@@ -138,22 +154,27 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
     """
     reports: dict[int, str] = {}
 
-    def text(cell: Cell | None) -> Text:
-        result = _result(cell, folder)
+    def cell_text(cell: Cell | None) -> Text:
+        """Return a cell's result and details, and note its report for the list below the table."""
+        result = _result_text(cell, folder)
         if cell is None:
             return result
         if cell.report and not brief:
-            reports[cell.run.number + 1] = cell.report
-            result.append(f" [{cell.run.number + 1}]")
-        return Text("\n").join([result, *(Text(printable(detail)) for detail in cell.details)])
+            number = cell.run.number + 1
+            reports[number] = cell.report
+            result.append(f" [{number}]")
+        details = [Text(printable(line)) for line in cell.details]
+        return Text("\n").join([result, *details])
 
     grid = Table(box=box.HORIZONTALS, show_lines=True, show_edge=False, pad_edge=False)
     grid.add_column("fault", overflow="fold")
     for column in table.columns:
-        head = Text("\n".join(map(printable, (column.system, *([] if brief else column.details)))))
-        grid.add_column(head, overflow="fold")
+        heading_lines = [column.system] if brief else [column.system, *column.details]
+        heading = "\n".join(printable(line) for line in heading_lines)
+        grid.add_column(Text(heading), overflow="fold")
     for label, cells in table.rows.items():
-        grid.add_row(Text(printable(label)), *map(text, cells))
+        texts = [cell_text(cell) for cell in cells]
+        grid.add_row(Text(printable(label)), *texts)
     console.print(grid, soft_wrap=False)
     for number, report in sorted(reports.items()):
         console.print(Text(printable(f"[{number}] {folder / report}")))

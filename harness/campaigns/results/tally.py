@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 
 Standing = Literal["valid", "invalid", "unknown", "expected", "missed"]
+"""A run that should pass is counted by its verdict. One that should fail is ``expected`` or ``missed``."""
 LABELS: dict[Standing, str] = {
     "valid": "valid",
     "invalid": "invalid",
@@ -14,6 +15,9 @@ LABELS: dict[Standing, str] = {
     "expected": "failed as expected",
     "missed": "without the expected failure",
 }
+"""Each standing is shown with this text, and in this order."""
+ALWAYS_SHOWN: tuple[Standing, ...] = ("valid", "invalid", "unknown")
+"""The full text of a tally has these standings even if no run has them."""
 
 
 class RunTally(msgspec.Struct):
@@ -26,7 +30,7 @@ class RunTally(msgspec.Struct):
     missed: int = 0
 
     def add(self, name: Standing, runs: int = 1) -> None:
-        setattr(self, name, getattr(self, name) + runs)
+        setattr(self, name, self._count(name) + runs)
 
     @property
     def runs(self) -> int:
@@ -35,7 +39,7 @@ class RunTally(msgspec.Struct):
     @property
     def parts(self) -> dict[Standing, str]:
         """The standings that occur, each with a text such as ``2 failed as expected``."""
-        return {name: self._text(name) for name in LABELS if getattr(self, name)}
+        return {name: self._text(name) for name in LABELS if self._count(name)}
 
     @property
     def brief(self) -> str:
@@ -44,8 +48,12 @@ class RunTally(msgspec.Struct):
 
     def __str__(self) -> str:
         """Return the counts, as in ``2 valid, 0 invalid, 1 unknown, 2 failed as expected``."""
-        always: tuple[Standing, ...] = ("valid", "invalid", "unknown")
-        return ", ".join(self._text(name) for name in LABELS if name in always or getattr(self, name))
+        shown = [name for name in LABELS if name in ALWAYS_SHOWN or self._count(name)]
+        return ", ".join(self._text(name) for name in shown)
+
+    def _count(self, name: Standing) -> int:
+        runs: int = getattr(self, name)
+        return runs
 
     def _text(self, name: Standing) -> str:
-        return f"{getattr(self, name):,} {LABELS[name]}"
+        return f"{self._count(name):,} {LABELS[name]}"

@@ -25,11 +25,15 @@ class Recorder:
         self._file = path.open("wb") if path is not None else None
 
     def record(self, op: Op) -> Op:
+        """Give ``op`` the next index, append it to the history, and return it."""
         op.index = len(self.ops)
         self.ops.append(op)
-        if self._file is not None:
-            self._file.write(encode(op))
-            if self._unbuffered and (op.time >= self._next_flush_ns or op.process == NEMESIS):
+        if self._file is None:
+            return op
+        self._file.write(encode(op))
+        if self._unbuffered:
+            is_flush_due = op.time >= self._next_flush_ns or op.process == NEMESIS
+            if is_flush_due:
                 self._next_flush_ns = op.time + FLUSH_GAP_NS
                 self._file.flush()
         return op
