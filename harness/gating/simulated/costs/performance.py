@@ -64,12 +64,17 @@ IDENTICAL = 2
 the versions differ in no setup.
 """
 STRESS_SHARE = 0.25
-"""optional setups begin within this share of the question's time, counted from the first one"""
+"""Optional setups must begin within this share of the question's time, counted from the first of them."""
 SERIES_MAX = 8
-"""the most series that one scenario measures, including its stalls"""
+"""One scenario measures at most this many series, including its stalls."""
 FIELD_BYTES = 20
 """If messages have gained a field, each may grow by this much on top of the default tolerance."""
 COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
+"""This maps each metric that counts bytes to the series that counts the same messages."""
+BASE_SIDE = 0
+"""The base's run has this index in a pair."""
+CHANGE_SIDE = 1
+"""The working tree's run has this index in a pair."""
 
 T = TypeVar("T")
 Pair = tuple[Measurements, Measurements]
@@ -80,63 +85,93 @@ class _ShortTrial(CostTrial[Measurements]):
     """Short runs, whose series get a rank test each time that the wanted number of pairs is reached."""
 
     peers: list[_ShortTrial]
-    """all short trials, including this one"""
+    """These are all short trials, including this one."""
     field_bytes: int
-    """the room for new fields in each message"""
+    """Each message may grow by this much because of new fields."""
     _looks_worse: bool = False
 
     @property
     def urgency(self) -> tuple[int, int]:
-        """A first interval for everything comes first, then what looks worst, then the fewest pairs."""
-        if self.wanted <= LOOKS[1]:
+        """The trial with the lowest value gets the next pair.
+
+        Trials that lack a first confidence interval come first, then those that look worse, and then the others.
+        Within the first and the last group, the trial that wants the fewest pairs comes first.
+        """
+        lacks_interval = self.wanted <= LOOKS[1]
+        if lacks_interval:
             return 0, self.wanted
-        return (1, 0) if self._looks_worse and self.wanted <= sequential.PATIENCE else (2, self.wanted)
+        if self._looks_worse and self.wanted <= sequential.PATIENCE:
+            return 1, 0
+        return 2, self.wanted
 
     def add(self, number: int, pair: Pair) -> None:
         self.pairs[number] = pair
-        if pair[0] != pair[1]:
-            for trial in self.peers:
-                if max(trial.begun, trial.wanted) < IDENTICAL and not trial.error:
-                    trial.wanted, trial.results = IDENTICAL, {}
+        old, new = pair
+        if old != new:
+            self._reopen_peers()
         if len(self.pairs) == self.wanted:
             self.look()
+
+    def _reopen_peers(self) -> None:
+        """Make all short trials want ``IDENTICAL`` pairs. One is not enough once the versions differ anywhere."""
+        for trial in self.peers:
+            has_too_few = max(trial.begun, trial.wanted) < IDENTICAL
+            if has_too_few and not trial.error:
+                trial.wanted = IDENTICAL
+                trial.results = {}
 
     def look(self, *, last: bool = False) -> None:
         """Test the open series, and decide how many pairs are wanted next."""
         pairs = [self.pairs[number] for number in sorted(self.pairs)]
         last = last or len(pairs) >= LOOKS[-1]
         is_identical = all(old.digest == new.digest for old, new in pairs)
-        series, sure = cost_trials.series_of(pairs), sequential.level(SERIES_MAX * len(self.peers))
-        compared = [key for key in series if key[0] in METRICS]
+        series = cost_trials.series_of(pairs)
+        significance = sequential.level(SERIES_MAX * len(self.peers))
+        compared = [(name, when) for name, when in series if name in METRICS]
         self._looks_worse = False
-        rejections = new_rejections(self._responses(0), self._responses(1))
-        for key in filter(self.is_open, compared):
-            metric, values = with_floor(key[0]), series[key]
-            tested = sequential.look(metric, values, self._tolerance(key, series), sure, last=last)
+        rejections = new_rejections(self._responses(BASE_SIDE), self._responses(CHANGE_SIDE))
+        for key in compared:
+            if not self.is_open(key):
+                continue
+            name, when = key
+            values = series[key]
+            tolerance = self._tolerance(key, series)
+            tested = sequential.look(with_floor(name), values, tolerance, significance, last=last)
             if is_identical and all(old == new for old, new in values):
                 tested = sequential.unchanged(tested)
-            self._looks_worse |= tested.outcome == "unsure" and (tested.low or 0) > tested.tolerance
-            result = self._located(tested, key[1])
+            if tested.outcome == "unsure" and (tested.low or 0) > tested.tolerance:
+                self._looks_worse = True
+            result = self._result_of(tested, when)
             self.results[key] = result._replace(setup=str(self.setup), rejections=rejections)
-        is_over = last or not any(map(self.is_open, compared)) or self.results[STALLS, ""].outcome == WORSE
-        self.wanted = 0 if is_over else next(size for size in LOOKS if size > len(pairs))
+        is_decided = not any(self.is_open(key) for key in compared)
+        if last or is_decided or self.results[STALLS, ""].outcome == WORSE:
+            self.wanted = 0
+        else:
+            self.wanted = next(size for size in LOOKS if size > len(pairs))
 
     def _responses(self, side: int) -> Counter[Response]:
+        """Count the responses in all runs of one version."""
         return sum((pair[side].responses for pair in self.pairs.values()), Counter())
 
     def _tolerance(self, key: Key, series: Series) -> float:
+        """Return the share by which a series may grow. The default for bytes has room for new fields."""
         name, when = key
         tolerance = METRICS[name].allowed(self.tolerances)
         if name not in COUNTED_BY or name in self.tolerances:
             return tolerance
-        size, messages = (median(old for old, _ in series[one, when]) for one in (name, COUNTED_BY[name]))
-        return tolerance + round(self.field_bytes * messages / size, 2) if size else tolerance
+        base_bytes = median(old for old, _ in series[key])
+        base_messages = median(old for old, _ in series[COUNTED_BY[name], when])
+        if not base_bytes:
+            return tolerance
+        return tolerance + round(self.field_bytes * base_messages / base_bytes, 2)
 
-    def _located(self, tested: Tested, when: str) -> Result:
+    def _result_of(self, tested: Tested, when: str) -> Result:
+        """Return the result of a rank test, with words that say where it was measured."""
         if tested.name != STALLS:
             return Result.of(tested, f"{when} on {self.setup.cluster}".strip())
         result = Result.of(tested, f"in the scenario {self.setup.scenario!r} on {self.setup.cluster}")
-        return result._replace(change=(result.new - result.old) / result.pairs, source=self.stall(1))
+        more_stalls_per_pair = (result.new - result.old) / result.pairs
+        return result._replace(change=more_stalls_per_pair, source=self.stall(CHANGE_SIDE))
 
 
 def answer(
@@ -156,39 +191,58 @@ def answer(
         return Answer(
             summary="Performance was not measured.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)]
         )
-    field_bytes = FIELD_BYTES if _fields(new) > _fields(old) else 0
+    has_new_fields = _count_fields(new) > _count_fields(old)
+    field_bytes = FIELD_BYTES if has_new_fields else 0
     short: list[_ShortTrial] = []
-    short += [
-        _ShortTrial(one, _short_pair, tolerances, peers=short, field_bytes=field_bytes) for one in chosen
-    ]
+    for setup in chosen:
+        trial = _ShortTrial(setup, _short_pair, tolerances, peers=short, field_bytes=field_bytes)
+        short.append(trial)
     long = [LongTrial(setup, measure_pair, tolerances) for setup in long_setups(chosen, inquiry.base, old)]
     inquiry.note(
         f"measuring both versions in {count(len(short) + len(long), 'setup')}, and then under faults"
     )
-    stress = StressTrials(stress_setups(inquiry, [trial.setup for trial in long]), changed, tolerances)
+    setups_with_faults = stress_setups(inquiry, [trial.setup for trial in long])
+    stress = StressTrials(setups_with_faults, changed, tolerances)
     _run_pairs(inquiry, [*long, *short, *stress.all], stress.update)
+
     unmeasured = list(_unmeasured([*short, *long]))
-    long = [*(trial for trial in stress.all if trial.pairs), *long]
+    measured_stress = [trial for trial in stress.all if trial.pairs]
+    long = [*measured_stress, *long]
     for trial in short:
-        if trial.pairs and (trial.wanted or trial.error):
+        was_cut_short = trial.wanted or trial.error
+        if trial.pairs and was_cut_short:
             trial.look(last=True)
-    of_short = (result for trial in short for result in trial.results.values())
-    ranking = cost_trials.ranked([*of_short, *resource_trials.worst(long).values()])
-    shown = (worst for worst, *_ in ranking.values() if worst.metric != STALLS or worst.new)
+    short_results = [result for trial in short for result in trial.results.values()]
+    long_results = resource_trials.worst(long).values()
+    ranking = cost_trials.ranked([*short_results, *long_results])
+
     warnings = [*resource_trials.possible_leaks(long, new), *unmeasured, *stress.errors()]
+    limitations = list(stress.weaknesses())
     still_open = cost_trials.undecided([*short, *long], ranking)
+    if still_open:
+        limitations.append(still_open)
     return Answer(
         summary=_summary(short, long, ranking, len(stress.unfinished)),
         findings=[*slowdowns(ranking, slug(new.name), accepting), *warnings],
-        limitations=[*stress.weaknesses(), *([still_open] if still_open else [])],
-        table=[HEADINGS, *(result.row() for result in shown)],
+        limitations=limitations,
+        table=_table(ranking),
     )
+
+
+def _table(ranking: Ranking) -> list[list[str]]:
+    """Return a row for the worst result of each metric. Stalls get a row only if the working tree had some."""
+    rows = [HEADINGS]
+    for worst, *_ in ranking.values():
+        if worst.metric != STALLS or worst.new:
+            rows.append(worst.row())
+    return rows
 
 
 def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: Callable[[], None]) -> None:
     """Run the trials' pairs in the workers, while there is time."""
     running: dict[str, Turn] = {}
-    stress_s, stress_until = STRESS_SHARE * inquiry.left_s(), math.inf
+    stress_s = STRESS_SHARE * inquiry.left_s()
+    stress_until = math.inf  # it is set when the first optional trial begins
 
     def may_begin(trial: CostTrial[Any]) -> bool:
         is_late = trial.is_optional and not trial.begun and time.monotonic() > stress_until
@@ -203,9 +257,11 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
             stress_until = min(stress_until, time.monotonic() + stress_s)
         name = f"{trial.setup}, pair {number}{trial.suffix}"
         running[name] = turn
-        spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
-        measured = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
-        return Batch(name, partial(_pair, measured, inquiry.left_s()), spec)
+        seed = Streams(inquiry.seed).stream(name).bits() >> 1
+        spec = replace(trial.setup.spec, seed=seed)
+        measure_both = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
+        work = partial(_measure_in_time, measure_both, inquiry.left_s())
+        return Batch(name, work, spec)
 
     def execute(next_turn: NextTurn) -> Iterator[Ended]:
         for job, pair in results(pool, lambda: job_of(next_turn())):
@@ -216,15 +272,18 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
-    return measure(replace(spec, version=base), scenario), measure(spec, scenario)
+    old = measure(replace(spec, version=base), scenario)
+    new = measure(spec, scenario)
+    return old, new
 
 
-def _pair(measured: Callable[[], T], left_s: float) -> T | JobError | None:
+def _measure_in_time(measure_both: Callable[[], T], left_s: float) -> T | JobError | None:
     """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
     end = time.monotonic() + left_s
+    limit_s = math.ceil(max(left_s, 1))
     try:
-        with within(Limits(real_s=math.ceil(max(left_s, 1)))):
-            return measured()
+        with within(Limits(real_s=limit_s)):
+            return measure_both()
     except SpentError as e:
         return None if time.monotonic() >= end else JobError(str(e), "")
     except UsageError as e:
@@ -233,15 +292,17 @@ def _pair(measured: Callable[[], T], left_s: float) -> T | JobError | None:
         return JobError(one_line(f"{type(e).__name__}: {e}"), "")
 
 
-def _fields(system: SystemUnderTest) -> int:
+def _count_fields(system: SystemUnderTest) -> int:
     """Return the number of fields in a protocol's messages, and in the structs inside them."""
     pending: list[object] = [type_info(system.messages)]
-    structs: set[type] = set()
+    seen_structs: set[type] = set()
     fields = 0
-    for part in pending:  # grows while it is read
+    while pending:
+        part = pending.pop()
         if isinstance(part, StructType):
-            pending += () if part.cls in structs else part.fields
-            structs.add(part.cls)
+            if part.cls not in seen_structs:
+                seen_structs.add(part.cls)
+                pending += part.fields
         elif isinstance(part, Field):
             fields += 1
             pending.append(part.type)
@@ -257,45 +318,50 @@ def _unmeasured(trials: Sequence[CostTrial[Any]]) -> Iterator[Finding]:
 
     A node that stays behind is no reason: many protocols repair a replica only when a request needs it.
     """
-    stuck = [trial for trial in trials if trial.base_always_stalls and NO_CATCH_UP not in trial.stall(0)]
-    if stuck:
-        scenarios = sorted({repr(trial.setup.scenario) for trial in stuck})
-        yield Finding(
-            text=f"Costs were not compared in {listing(scenarios)}: even without the change, {stuck[0].stall(0)}. "
-            "If the protocol should get through that, run `splitbrain hunt` on the base.",
-            level="warning",
-            details=[f"{trial.setup}: {trial.stall(0)}" for trial in stuck],
-        )
-
-
-def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, late: int) -> str:
-    pairs = [pair for trial in short for pair in trial.pairs.values()]
-    long = [trial for trial in long if trial.is_compared or not trial.is_optional]
-    usages = [pair for trial in long for pair in trial.pairs.values()]
-    trials: list[CostTrial[Any]] = [*short, *long]
-    has_same_backlogs = all(old.sent_bytes == new.sent_bytes for old, new in usages)
-    sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in short})])
-    workloads = sorted({trial.setup.spec.workload for trial in trials if trial.pairs})
-    behind = {
-        repr(trial.setup.scenario)
-        for trial in trials
-        if trial.base_always_stalls and NO_CATCH_UP in trial.stall(0)
-    }
-    absent = [name for name in OF_SIMULATIONS if name not in ranking]
-    return (
-        f"Compared {count(len(ranking), 'metric')} in {count(len(pairs) + len(usages), 'pair')} of simulated runs"
-        + (f" of {listing(workloads, len(workloads))}" if workloads else "")
-        + f", spread over {count(len(trials), 'setup')} on {sizes} nodes"
-        + (
-            "; traffic, syncs and times were the same"
-            if pairs and has_same_backlogs and all(old == new for old, new in pairs)
-            else ""
-        )
-        + (f"; {count(late, 'further setup')} with faults did not finish" if late else "")
-        + (
-            f"; {listing(sorted(behind))} left out, as the base's nodes do not catch up by themselves"
-            if behind
-            else ""
-        )
-        + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
+    stuck = [trial for trial in trials if trial.base_always_stalls and not _base_stays_behind(trial)]
+    if not stuck:
+        return
+    scenarios = sorted({repr(trial.setup.scenario) for trial in stuck})
+    first_stall = stuck[0].stall(BASE_SIDE)
+    yield Finding(
+        text=f"Costs were not compared in {listing(scenarios)}: even without the change, {first_stall}. "
+        "If the protocol should get through that, run `splitbrain hunt` on the base.",
+        level="warning",
+        details=[f"{trial.setup}: {trial.stall(BASE_SIDE)}" for trial in stuck],
     )
+
+
+def _base_stays_behind(trial: CostTrial[Any]) -> bool:
+    """Return whether the base stalls in every pair, and first did so because a node does not catch up."""
+    return trial.base_always_stalls and NO_CATCH_UP in trial.stall(BASE_SIDE)
+
+
+def _summary(short: list[_ShortTrial], long: list[LongTrial], ranking: Ranking, unfinished: int) -> str:
+    """Say what was compared and what was not. ``unfinished`` is the number of stress setups that did not finish."""
+    long = [trial for trial in long if trial.is_compared or not trial.is_optional]
+    trials: list[CostTrial[Any]] = [*short, *long]
+    short_pairs = [pair for trial in short for pair in trial.pairs.values()]
+    long_pairs = [pair for trial in long for pair in trial.pairs.values()]
+
+    pairs = count(len(short_pairs) + len(long_pairs), "pair")
+    text = f"Compared {count(len(ranking), 'metric')} in {pairs} of simulated runs"
+    workloads = sorted({trial.setup.spec.workload for trial in trials if trial.pairs})
+    if workloads:
+        text += f" of {listing(workloads, len(workloads))}"
+    cluster_sizes = sorted({trial.setup.spec.nodes for trial in short})
+    sizes = listing([str(size) for size in cluster_sizes])
+    text += f", spread over {count(len(trials), 'setup')} on {sizes} nodes"
+
+    short_are_same = all(old == new for old, new in short_pairs)
+    long_traffic_is_same = all(old.sent_bytes == new.sent_bytes for old, new in long_pairs)
+    if short_pairs and short_are_same and long_traffic_is_same:
+        text += "; traffic, syncs and times were the same"
+    if unfinished:
+        text += f"; {count(unfinished, 'further setup')} with faults did not finish"
+    left_out = sorted({repr(trial.setup.scenario) for trial in trials if _base_stays_behind(trial)})
+    if left_out:
+        text += f"; {listing(left_out)} left out, as the base's nodes do not catch up by themselves"
+    absent_metrics = [name for name in OF_SIMULATIONS if name not in ranking]
+    if short_pairs and absent_metrics:
+        text += f"; not measured: {', '.join(absent_metrics)}"
+    return f"{text}."

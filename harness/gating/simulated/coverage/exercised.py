@@ -18,6 +18,7 @@ from harness.sim.triggers import Sightings, Trigger
 from splitbrain_io.english import count, listing
 
 LINES_MAX = 3
+"""The remedy of a limitation names at most this many lines of code."""
 REMEDY = "Work through that case by hand, write a test for it, or bring it within reach with `small`."
 
 
@@ -26,10 +27,13 @@ class Compared(NamedTuple):
 
     protocol: str
     edits: Sequence[Edit]
-    """those to the code of its nodes"""
+    """These are the edits to the code that the protocol's nodes run."""
     cases: Sequence[CoverageCase]
     differing: int | None
-    """how many runs differed; None if the base lacks the protocol, or uses something that the change edits"""
+    """This many runs differed from the base.
+
+    It is None if the base lacks the protocol, or uses something that the change edits.
+    """
 
 
 def differing_runs(inquiry: Inquiry, hunter: ChangeHunter) -> int | None:
@@ -50,30 +54,38 @@ class Reach:
         self._ref = ref
         self._compared: list[Compared] = []
         self._reached: set[Trigger] = set()
+        """Some run has evaluated the conditions of these triggers."""
         self._met: set[Trigger] = set()
+        """Some run has had the case that each of these triggers waits for."""
 
     def add(self, compared: Compared, sightings: Mapping[Trigger, Sightings]) -> None:
+        """Take the comparison of one protocol, and what its runs have seen of each trigger."""
         self._compared.append(compared)
         self._reached.update(trigger for trigger, seen in sightings.items() if seen.is_reached)
         self._met.update(trigger for trigger, seen in sightings.items() if seen.is_met)
 
     def add_to(self, answer: Answer, executed: Collection[Statement]) -> None:
-        """Complete an answer that lists the statements that never ran. Unless exercised, the pass is weak."""
-        doubtful = [one for one in self._compared if not self._is_exercised(one, executed)]
-        answer.findings[:0] = self._findings()
-        for one in doubtful:
-            if one.differing or not any(finding.warns for finding in answer.findings):
-                untested.add_barely_reached(answer, one.edits, one.differing or 0)
-        uncompared = [one for one in doubtful if one.differing is None]
-        few = [one for one in doubtful if one.differing is not None]
+        """Say in ``answer`` whether the change was exercised. It already lists the statements that never ran.
+
+        If the change was not exercised, the answer gets a limitation, which makes a pass weak.
+        """
+        unexercised = [compared for compared in self._compared if not self._is_exercised(compared, executed)]
+        answer.findings = [*self._untested_case_warnings(), *answer.findings]
+        for compared in unexercised:
+            has_warning = any(finding.warns for finding in answer.findings)
+            if compared.differing or not has_warning:
+                untested.add_barely_reached(answer, compared.edits, compared.differing or 0)
+        uncompared = [compared for compared in unexercised if compared.differing is None]
+        rarely_differing = [compared for compared in unexercised if compared.differing is not None]
         if uncompared:
             answer.limitations.append(self._not_compared(uncompared, answer))
-        if few:
-            answer.limitations.append(self._few_differed(few, answer))
-        if self._compared and not doubtful:
+        if rarely_differing:
+            answer.limitations.append(self._few_differed(rarely_differing, answer))
+        if self._compared and not unexercised:
             self._say_exercised(answer)
 
     def _is_exercised(self, compared: Compared, executed: Collection[Statement]) -> bool:
+        """Return whether enough runs differed from the base, or none did although they covered the whole change."""
         if compared.differing is None:
             return False
         if compared.differing:
@@ -81,51 +93,68 @@ class Reach:
         all_ran = all(statement in executed for statement in untested.statements(compared.edits))
         return all_ran and all(case.trigger in self._met for case in compared.cases)
 
-    def _findings(self) -> list[Finding]:
-        """Return a warning for each line with an untested case. If runs differed, only its own conditions count."""
-        by_line: dict[SourceRange, CoverageCase] = {}
-        for one in self._compared:
-            for case in one.cases:
-                if self._is_untested(case) and (case.is_own_condition or one.differing == 0):
-                    by_line.setdefault(case.place, case)
-        distinct: dict[tuple[str, str], CoverageCase] = {}
-        firsts: dict[str, CoverageCase] = {}
-        for case in by_line.values():
-            distinct.setdefault((case.function, case.lack), case)
-            firsts.setdefault(case.function, case)
+    def _untested_case_warnings(self) -> list[Finding]:
+        """Return a warning for each line with an untested case.
+
+        Unless the runs of a protocol all behaved like the base, only the change's own conditions count.
+        """
+        first_of_line: dict[SourceRange, CoverageCase] = {}
+        for compared in self._compared:
+            for case in compared.cases:
+                matters = case.is_own_condition or compared.differing == 0
+                if matters and self._needs_warning(case):
+                    first_of_line.setdefault(case.place, case)
+        first_of_function: dict[str, CoverageCase] = {}
+        first_of_wording: dict[tuple[str, str], CoverageCase] = {}
+        for case in first_of_line.values():
+            first_of_function.setdefault(case.function, case)
+            first_of_wording.setdefault((case.function, case.lack), case)
         # Each function gets its first warning before any gets a second.
-        ordered = list(dict.fromkeys([*firsts.values(), *distinct.values()]))
+        ordered = list(dict.fromkeys([*first_of_function.values(), *first_of_wording.values()]))
         return [_warning(case) for case in ordered[:ANNOTATIONS_MAX]]
 
-    def _is_untested(self, case: CoverageCase) -> bool:
-        """A condition that was never evaluated needs no warning, because what precedes it has one."""
+    def _needs_warning(self, case: CoverageCase) -> bool:
+        """Return whether no run had this case, and no other warning covers it."""
         if case.trigger in self._met:
             return False
-        return case.trigger is None or case.trigger.when == "executed" or case.trigger in self._reached
+        if case.trigger is None or case.trigger.when == "executed":
+            return True
+        # A condition that was never evaluated needs no warning, because what precedes it has one.
+        return case.trigger in self._reached
 
-    def _few_differed(self, few: Sequence[Compared], answer: Answer) -> Limitation:
-        most = max(one.differing or 0 for one in few)
-        runs = f"only {count(most, 'compared run')}" if most else "no compared run"
-        subject = f"{runs}{self._of(few)} behaved differently from {self._ref}"
-        advice = f"If you meant to change behaviour, that was {'barely' if most else 'not'} tested;"
-        return _by_hand(Kind.NOT_EXERCISED, subject, advice, _lines(answer, few))
+    def _few_differed(self, comparisons: Sequence[Compared], answer: Answer) -> Limitation:
+        """Return the limitation for protocols of which too few runs differed from the base."""
+        most_differing = max(compared.differing or 0 for compared in comparisons)
+        if most_differing:
+            runs = f"only {count(most_differing, 'compared run')}"
+            advice = "If you meant to change behaviour, that was barely tested;"
+        else:
+            runs = "no compared run"
+            advice = "If you meant to change behaviour, that was not tested;"
+        subject = f"{runs}{self._of_protocols(comparisons)} behaved differently from {self._ref}"
+        return _check_by_hand(Kind.NOT_EXERCISED, subject, advice, _lines_to_check(answer, comparisons))
 
-    def _not_compared(self, uncompared: Sequence[Compared], answer: Answer) -> Limitation:
-        subject = f"the runs{self._of(uncompared)} could not be compared with {self._ref}"
+    def _not_compared(self, comparisons: Sequence[Compared], answer: Answer) -> Limitation:
+        """Return the limitation for protocols whose runs could not be compared with the base."""
+        subject = f"the runs{self._of_protocols(comparisons)} could not be compared with {self._ref}"
         advice = "It lacks the protocol, or shares a changed library or file, so --strict cannot pass;"
-        if any(edit.statements for one in uncompared for edit in one.edits):
+        if any(edit.statements for compared in comparisons for edit in compared.edits):
             advice += " gate the edits to the code apart from such a file, or"
-        return _by_hand(Kind.NOT_COMPARED, subject, advice, _lines(answer, uncompared))
+        return _check_by_hand(Kind.NOT_COMPARED, subject, advice, _lines_to_check(answer, comparisons))
 
-    def _of(self, some: Sequence[Compared]) -> str:
-        return f" of {listing([one.protocol for one in some])}" if len(self._compared) > 1 else ""
+    def _of_protocols(self, comparisons: Sequence[Compared]) -> str:
+        """Return words such as " of raft", or "" if the gate has only one protocol."""
+        if len(self._compared) <= 1:
+            return ""
+        protocols = [compared.protocol for compared in comparisons]
+        return f" of {listing(protocols)}"
 
     def _say_exercised(self, answer: Answer) -> None:
-        if differing := sum(one.differing or 0 for one in self._compared):
-            answer.brief = (
-                f"At least {count(differing, 'run')} reached behaviour that differs from {self._ref}."
-            )
-        elif any(one.edits for one in self._compared):
+        differing = sum(compared.differing or 0 for compared in self._compared)
+        if differing:
+            runs = count(differing, "run")
+            answer.brief = f"At least {runs} reached behaviour that differs from {self._ref}."
+        elif any(compared.edits for compared in self._compared):
             answer.brief = "Every changed statement ran, and its conditions took both values."
             answer.conclusion = f"Behaved like {self._ref} in all compared runs."
         else:
@@ -142,17 +171,26 @@ def _warning(case: CoverageCase) -> Finding:
     )
 
 
-def _by_hand(kind: Kind, subject: str, advice: str, lines: Sequence[str]) -> Limitation:
+def _check_by_hand(kind: Kind, subject: str, advice: str, lines: Sequence[str]) -> Limitation:
     """Return a limitation whose remedy ends with the first few of the ``lines`` to check."""
+    # If there are too many lines, the last place in the listing goes to the number of the others.
     named = lines if len(lines) <= LINES_MAX else lines[: LINES_MAX - 1]
-    remedy = f"{advice} check {listing(lines, LINES_MAX) or 'the change'} by hand"
-    return Limitation(kind, subject, remedy, names=tuple(named))
+    to_check = listing(lines, LINES_MAX) or "the change"
+    return Limitation(kind, subject, f"{advice} check {to_check} by hand", names=tuple(named))
 
 
-def _lines(answer: Answer, compared: Sequence[Compared]) -> list[str]:
-    """Name the lines that have a warning, and then the first one of each other edit."""
-    lines = [(place.file, place.first) for one in answer.findings if one.warns for place in one.places[:1]]
-    edits = (edit for one in compared for edit in one.edits)
-    in_functions_first = sorted(edits, key=lambda edit: not edit.function)
-    lines += [(edit.file, first) for edit in in_functions_first for first, _ in edit.statements[:1]]
+def _lines_to_check(answer: Answer, comparisons: Sequence[Compared]) -> list[str]:
+    """Name the lines that have a warning, and then the first line of each other edit."""
+    lines = []
+    for finding in answer.findings:
+        if finding.warns and finding.places:
+            place = finding.places[0]
+            lines.append((place.file, place.first))
+    edits = [edit for compared in comparisons for edit in compared.edits]
+    in_functions = [edit for edit in edits if edit.function]
+    outside_functions = [edit for edit in edits if not edit.function]
+    for edit in in_functions + outside_functions:
+        if edit.statements:
+            first_line, _ = edit.statements[0]
+            lines.append((edit.file, first_line))
     return [f"{Path(file).name}:{line}" for file, line in dict.fromkeys(lines)]

@@ -33,15 +33,16 @@ from splitbrain_io.english import count
 from splitbrain_io.platforms import is_linux
 
 MIXED = "mixed-versions"
-"""the key of a failure that needs both versions, although each can decode what the other writes"""
+"""A failure has this key if it needs both versions, although each can decode what the other writes."""
 REAL_S = 60.0
-"""with less time than this, real nodes run only if they must"""
+"""With less time left than this, real nodes run only if nothing else can check the change."""
 TEXTS: dict[Origin, str] = {
     "old": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
     "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
     "mixed": "An upgrade or a rollback fails, although each version passes alone",
     "undecided": "An upgrade or a rollback failed, and its repetitions did not show whether that is new",
 }
+"""The finding of a failed run begins with the text for its origin."""
 
 
 def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
@@ -57,116 +58,167 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         return Answer(summary="No upgrade was checked.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)])
     space = upgrade_space(inquiry)
     can_be_real = is_built_in(inquiry.spec) and is_linux()
-    is_real = can_be_real and not breaks.any and (host_changed or inquiry.left_s() >= REAL_S)
-    simulation, real = _runs(inquiry, space, breaks, is_real=is_real, is_essential=host_changed)
+    has_static_break = breaks.has_failure
+    runs_real = can_be_real and not has_static_break and (host_changed or inquiry.left_s() >= REAL_S)
+    simulation, real = _run_upgrades(inquiry, space, breaks, runs_real=runs_real, needs_real=host_changed)
     findings = breaks.findings()
     if real is not None:
-        findings += [_real_finding(*one, host_changed=host_changed) for one in real.failures.items()]
-    is_upgraded = real is not None and not real.run.unknown
-    origins = {*simulation.failures, *(real.failures if real else ())}
-    limitations = [OLD_FAILURES] if "old" in origins else []
-    if "undecided" in origins:
-        subject = "a failed upgrade could not be attributed to either version"
-        limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
-    if host_changed and breaks.any:
-        remedy = "merge the change to the log or transport separately"
-        limitations.append(Limitation(Kind.NOT_COMPARABLE, "real nodes would fail at the break", remedy))
-    elif host_changed and not is_upgraded:
-        why = real.run.unknown if real else "they run only for built-in protocols, and on Linux"
-        subject = f"only real nodes can check this change, and their upgrade gave no result: {why}"
-        limitations.append(Limitation(Kind.NOT_COMPARABLE, subject))
-    if simulation.checked < CHECKED_MIN and not breaks.any:
-        runs = count(simulation.runs, "simulated run")
-        subject = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
-        limitations.append(Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME))
-    summary = _summary(new, simulation, is_upgraded if can_be_real else None)
+        for origin, case in real.failures.items():
+            findings.append(_real_finding(origin, case, host_changed=host_changed))
     return Answer(
-        summary=summary,
+        summary=_summary(new, simulation, real, can_be_real=can_be_real),
         brief=f"No incompatibility in the formats, or in {count(simulation.checked, 'simulated upgrade')}.",
         findings=findings,
-        limitations=limitations,
+        limitations=_limitations(simulation, real, has_break=breaks.has_failure, host_changed=host_changed),
     )
 
 
-def _runs(
-    inquiry: Inquiry, space: SearchSpace, breaks: _Breaks, *, is_real: bool, is_essential: bool
+def _has_result(real: Upgrade | None) -> bool:
+    """Return whether real nodes were upgraded, and their run has a verdict."""
+    return real is not None and not real.run.unknown
+
+
+def _limitations(
+    simulation: Simulation, real: Upgrade | None, *, has_break: bool, host_changed: bool
+) -> list[Limitation]:
+    """Return what the upgrades have left unchecked or undecided."""
+    origins = set(simulation.failures)
+    if real is not None:
+        origins.update(real.failures)
+    limitations = []
+    if "old" in origins:
+        limitations.append(OLD_FAILURES)
+    if "undecided" in origins:
+        subject = "a failed upgrade could not be attributed to either version"
+        limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
+    if host_changed and has_break:
+        remedy = "merge the change to the log or transport separately"
+        limitations.append(Limitation(Kind.NOT_COMPARABLE, "real nodes would fail at the break", remedy))
+    elif host_changed and not _has_result(real):
+        why = real.run.unknown if real else "they run only for built-in protocols, and on Linux"
+        subject = f"only real nodes can check this change, and their upgrade gave no result: {why}"
+        limitations.append(Limitation(Kind.NOT_COMPARABLE, subject))
+    if simulation.checked < CHECKED_MIN and not has_break:
+        runs = count(simulation.runs, "simulated run")
+        subject = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
+        limitations.append(Limitation(Kind.TOO_FEW_RUNS, subject, MORE_TIME))
+    return limitations
+
+
+def _run_upgrades(
+    inquiry: Inquiry, space: SearchSpace, breaks: _Breaks, *, runs_real: bool, needs_real: bool
 ) -> tuple[Simulation, Upgrade | None]:
-    """Simulate upgrades and add what they show to ``breaks``. Meanwhile real nodes run, which mostly wait."""
-    job = process_upgrades.first_run(inquiry, space) if is_real else None
+    """Simulate upgrades, and add what they show to ``breaks``. Return them, and the real upgrade if it ended.
+
+    With ``runs_real``, real nodes are upgraded meanwhile, which takes little CPU time because they mostly wait.
+    With ``needs_real``, their run is awaited even after the question's time is up.
+    """
+    job = process_upgrades.first_run(inquiry, space) if runs_real else None
     result = None
     with LocalPool(1) as pool:
         running = pool.begin(job) if job else None
-        simulation = simulate(inquiry, space, has_break=breaks.any)
+        simulation = simulate(inquiry, space, has_break=breaks.has_failure)
         breaks.add(simulation)
-        if (
-            job
-            and running
-            and not breaks.any
-            and wait([running], None if is_essential else inquiry.left_s()).done
-        ):
-            try:
-                result = pool.ended(job, running)
-            except DiedError as e:
-                result = JobError(str(e), "")
-    if job and result is None:
-        shutil.rmtree(job.folder, ignore_errors=True)
-    if job is None or result is None:
+        # Real nodes would only fail at a break that is already known.
+        if job and running and not breaks.has_failure:
+            timeout_s = None if needs_real else inquiry.left_s()
+            has_ended = bool(wait([running], timeout_s).done)
+            if has_ended:
+                try:
+                    result = pool.ended(job, running)
+                except DiedError as e:
+                    result = JobError(str(e), "")
+    if job is None:
         return simulation, None
-    return simulation, process_upgrades.outcome(inquiry, space, job, result, may_repeat=is_essential)
+    if result is None:
+        shutil.rmtree(job.folder, ignore_errors=True)
+        return simulation, None
+    return simulation, process_upgrades.outcome(inquiry, space, job, result, may_repeat=needs_real)
 
 
 class _Breaks:
     """The findings of the static comparison and of the simulated runs."""
 
     def __init__(self, inquiry: Inquiry, new: System, static: list[FormatDifference]) -> None:
-        self._inquiry, self._new, self._differences = inquiry, new, static
-        self._findings = {one.key: _finding(one) for one in static}
-        self._others: list[Finding] = []
+        self._inquiry = inquiry
+        self._new = new
+        self._differences = static
+        self._format_findings = {difference.key: _format_finding(difference) for difference in static}
+        """This has the finding for each of the ``_differences``, by its key."""
+        self._run_findings: list[Finding] = []
+        """These findings are failed runs that no difference in the formats explains."""
         self._directories: dict[bytes, Path] = {}
+        """This has the directory of each run that was repeated with files, by its encoded settings."""
 
     @property
-    def any(self) -> bool:
-        return any(found.level == "failure" for found in self.findings())
+    def has_failure(self) -> bool:
+        return any(finding.level == "failure" for finding in self.findings())
 
     def findings(self) -> list[Finding]:
-        return sorted([*self._findings.values(), *self._others], key=lambda found: found.level != "failure")
+        """Return all findings, with the failures first."""
+        findings = [*self._format_findings.values(), *self._run_findings]
+        return sorted(findings, key=lambda finding: finding.level != "failure")
 
     def add(self, simulation: Simulation) -> None:
-        for subject, (anomaly, spec) in simulation.mismatches.items():
-            found = self._findings[self._cause(*subject).key]
-            if not found.run:
-                found.level, found.run = "failure", str(self._with_files(spec))
-                found.details.append(f"In a simulated upgrade {anomaly.explanation}")
+        """Add the mismatches and failures of simulated runs. Each finding gets the first run that shows it."""
+        for (kind, tag, field), (anomaly, spec) in simulation.mismatches.items():
+            difference = self._explain_mismatch(kind, tag, field)
+            finding = self._format_findings[difference.key]
+            if not finding.run:
+                finding.level = "failure"
+                finding.run = str(self._repeat_with_files(spec))
+                finding.details.append(f"In a simulated upgrade {anomaly.explanation}")
         for origin, case in simulation.failures.items():
             self._add_failure(origin, case)
 
-    def _cause(self, kind: str, tag: str, field: str) -> FormatDifference:
-        """Return the difference that explains a mismatch in a run. One that the types do not show is added."""
-        carrier, name = f"{kind}:{tag}", field.rpartition(".")[2]
-        if candidates := [one for one in self._differences if carrier in one.carriers]:
-            return max(candidates, key=lambda one: (one.key.endswith(f".{name}"), one.level == "failure"))
-        struct = by_tag(self._new.messages if kind == MESSAGE else self._new.records).get(tag)
-        text = f"One version cannot read the other's {kind} `{tag}`, although their types agree."
-        place = place_of(struct.cls, field.partition(".")[0]) if struct else None
-        found = FormatDifference("_".join(carrier.split()), text, "failure", place, [carrier])
-        self._differences.append(found)
-        self._findings[found.key] = _finding(found)
-        return found
+    def _explain_mismatch(self, kind: str, tag: str, field: str) -> FormatDifference:
+        """Return the difference that explains a mismatch in a run. If the types show none, add one."""
+        carrier = f"{kind}:{tag}"
+        field_path = field.split(".")
+
+        def fit(difference: FormatDifference) -> tuple[bool, bool]:
+            is_same_field = difference.key.endswith(f".{field_path[-1]}")
+            return is_same_field, difference.level == "failure"
+
+        candidates = [difference for difference in self._differences if carrier in difference.carriers]
+        if candidates:
+            return max(candidates, key=fit)
+        union = self._new.messages if kind == MESSAGE else self._new.records
+        struct = by_tag(union).get(tag)
+        added = FormatDifference(
+            key="_".join(carrier.split()),
+            text=f"One version cannot read the other's {kind} `{tag}`, although their types agree.",
+            level="failure",
+            place=place_of(struct.cls, field_path[0]) if struct else None,
+            carriers=[carrier],
+        )
+        self._differences.append(added)
+        self._format_findings[added.key] = _format_finding(added)
+        return added
 
     def _add_failure(self, origin: Origin, case: FailureCase) -> None:
         run = case.shown[CHANGE] if origin == "new" else case.run
-        directory = self._with_files(run.spec)
-        finding = _failure(origin, case, MIXED, directory, run.why)
+        directory = self._repeat_with_files(run.spec)
+        finding = _run_finding(origin, case, MIXED, directory, run.why)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
-        unseen = (one for one in self._findings.values() if one.level == "failure" and not one.run)
-        if origin == "mixed" and (cause := next(unseen, None)):
-            cause.run, cause.events, cause.anomalies = finding.run, finding.events, finding.anomalies
-            cause.details += [f"A simulated upgrade fails. {finding.symptom}", *finding.details]
-        else:
-            self._others.append(finding)
+        cause = self._break_without_run() if origin == "mixed" else None
+        if cause is None:
+            self._run_findings.append(finding)
+            return
+        cause.run = finding.run
+        cause.events = finding.events
+        cause.anomalies = finding.anomalies
+        cause.details += [f"A simulated upgrade fails. {finding.symptom}", *finding.details]
 
-    def _with_files(self, spec: RunSpec) -> Path:
-        """Repeat a simulated run with its files and its report."""
+    def _break_without_run(self) -> Finding | None:
+        """Return the first incompatibility of the formats that no run has shown yet, if any."""
+        for finding in self._format_findings.values():
+            if finding.level == "failure" and not finding.run:
+                return finding
+        return None
+
+    def _repeat_with_files(self, spec: RunSpec) -> Path:
+        """Repeat a simulated run with its files and its report, unless that was done. Return its directory."""
         key = msgspec.msgpack.encode(spec)
         if key not in self._directories:
             name = f"simulated-{len(self._directories) + 1}"
@@ -176,7 +228,7 @@ class _Breaks:
         return self._directories[key]
 
 
-def _finding(difference: FormatDifference) -> Finding:
+def _format_finding(difference: FormatDifference) -> Finding:
     # A type with a new tag is listed under both.
     others = [] if difference.key in difference.carriers else difference.carriers[1:]
     return Finding(
@@ -188,33 +240,41 @@ def _finding(difference: FormatDifference) -> Finding:
     )
 
 
-def _failure(origin: Origin, case: FailureCase, key: str, directory: Path, why: str) -> Finding:
-    """Describe a failed run. Only an incompatibility can be accepted."""
+def _run_finding(origin: Origin, case: FailureCase, key: str, directory: Path, why: str) -> Finding:
+    """Describe a failed run. Only an incompatibility gets the ``key``, by which the user can accept it."""
     finding = finding_of_run(directory, case.failure.sign, f"{TEXTS[origin]}.", why)
     finding.level = "failure" if origin in ("new", "mixed") else "warning"
     finding.key = key if origin == "mixed" else ""
     finding.is_undecided = origin == "undecided"
-    finding.details += [why] if why and why not in finding.symptom else []
-    finding.details += [case.evidence] if case.total.rounds else []
+    if why and why not in finding.symptom:
+        finding.details.append(why)
+    if case.total.rounds:
+        finding.details.append(case.evidence)
     return finding
 
 
 def _real_finding(origin: Origin, case: FailureCase, *, host_changed: bool) -> Finding:
-    run, kind = case.run, case.failure.sign
+    """Describe a failed upgrade of real nodes."""
+    run = case.run
+    kind = case.failure.sign
     # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
     key = f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED
-    finding = _failure(origin, case, key, run.directory, run.why)
+    finding = _run_finding(origin, case, key, run.directory, run.why)
     finding.details.insert(0, "The nodes ran as real processes.")
     return finding
 
 
-def _summary(new: System, simulation: Simulation, is_upgraded: bool | None) -> str:
-    """Say what was checked. ``is_upgraded`` tells whether real nodes were; None if the protocol has none."""
+def _summary(new: System, simulation: Simulation, real: Upgrade | None, *, can_be_real: bool) -> str:
+    """Say what was checked. Real nodes are mentioned only if the protocol can run as such."""
     unions = {MESSAGE: new.messages, RECORD: new.records}
-    kinds = [f"{kind}:{tag}" for kind, union in unions.items() for tag in by_tag(union)]
-    crossed = sum(kind in simulation.crossed for kind in kinds)
-    real = {True: "; real nodes were upgraded too", False: "; real nodes were not checked", None: ""}
-    return (
-        f"Compared {count(len(kinds), 'type')} of messages and records, of which {crossed} crossed versions in "
-        f"{count(simulation.runs, 'simulated upgrade')} under faults{real[is_upgraded]}."
+    carriers = [f"{kind}:{tag}" for kind, union in unions.items() for tag in by_tag(union)]
+    crossed = [carrier for carrier in carriers if carrier in simulation.crossed]
+    text = (
+        f"Compared {count(len(carriers), 'type')} of messages and records, of which {len(crossed)} crossed "
+        f"versions in {count(simulation.runs, 'simulated upgrade')} under faults"
     )
+    if not can_be_real:
+        return f"{text}."
+    if _has_result(real):
+        return f"{text}; real nodes were upgraded too."
+    return f"{text}; real nodes were not checked."
