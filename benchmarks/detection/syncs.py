@@ -31,7 +31,7 @@ MINUTES = 60
 def only_compare(questions: RealQuestions, *_: object, **__: object) -> NoReturn:
     """Take the place of all questions about a system."""
     with Workers(PAIR) as pool:
-        bench = questions._bench(pool)  # noqa: SLF001
+        bench = questions._set_up_bench(pool)  # noqa: SLF001
         for number in range(int(os.environ[TIMES])):
             for finding in SyncComparison(bench, questions.seed + number * PAIRS_MAX).findings():
                 print(f"{finding.level}: {finding.text}", flush=True)

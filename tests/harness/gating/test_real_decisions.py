@@ -439,7 +439,7 @@ def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
     lines = [acceptance.Acceptance("kv", "cpu", limit, "of checksums")]
     questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), lines, str)
     bench = bench_of(failing())
-    bench.is_rejected = questions._stops(compared("cpu", [1.5]))
+    bench.is_rejected = questions._stops_change(compared("cpu", [1.5]))
     assert costs.answer(inquiry(0), bench, {}).skipped == ends
     assert bool(bench.runs.ended) != ends
 
@@ -458,10 +458,10 @@ def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypa
     seen, bench = [], bench_of(failing())
     bench.runs.machine.limit, bench.runs.stopping_on_error = clusters, nullcontext
     questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), [], str)
-    monkeypatch.setattr(questions, "_deploy", lambda *_: None)
-    monkeypatch.setattr(questions, "_costs", slower)
+    monkeypatch.setattr(questions, "_run_upgrades", lambda *_: None)
+    monkeypatch.setattr(questions, "_compare_costs", slower)
     hunt = SimpleNamespace(run=lambda _: None, await_first_turn=first_turn)
-    questions._beside(hunt, bench, Deployments(bench), {})
+    questions._hunt_and_compare(hunt, bench, Deployments(bench), {})
     assert seen == order
     assert bench.runs.machine.is_closed
 

@@ -46,47 +46,60 @@ from harness.storage import run_reader
 from splitbrain_io.english import count, listing
 
 DECIDING = ("cpu", "bytes", "packets", "messages", "syncs", "latency_p50", "unanswered")
+"""A rise in one of these metrics can stop the change."""
 SOURCES = {"unanswered": WORST_UNANSWERED}
-"""metrics that come from another figure; served reads must not hide rejected writes"""
+"""These metrics are read from a figure with another name, because served reads must not hide rejected writes."""
 TOLERANCES = dict.fromkeys(("latency_p50", "unanswered"), 100 * WIDE_TOLERANCE)
-"""percentages that differ from those of simulated runs"""
+"""By default these metrics may rise by this percentage, which differs from that of simulated runs."""
 LEVEL = SURE / 6
 """A system has packets or messages, so six metrics share the significance level. Ten pairs can reach it."""
-PAIRS_MIN, PAIRS_MAX = LOOKS[0], 24
+PAIRS_MIN = LOOKS[0]
+"""A pass needs this many pairs in which both versions served requests."""
+PAIRS_MAX = 24
+"""The comparison ends after this many pairs, even if a metric is undecided."""
 RUN_S = 5.0
+"""The clients of each run send requests for this long."""
 CALM = "without faults"
+"""The reports give this name to the setup of these runs."""
 
 Pair = tuple[Measurements, Measurements]
+"""A pair has the measurements of the base, and then those of the change."""
 
 
 class _RealTrial(CostTrial[Measurements]):
-    """Real runs, which are few, so that every pair is followed by a rank test of all metrics."""
+    """Compares the costs of real runs. They are few, so a rank test of all metrics follows every pair."""
 
     @property
     def served(self) -> list[Pair]:
+        """The pairs in which both versions served requests."""
         return [(old, new) for old, new in self.pairs.values() if not (old.stall or new.stall)]
 
     def add(self, number: int, pair: Pair) -> None:
         self.pairs[number] = pair
-        results = _results(self.served, DECIDING, self.tolerances)
+        results = _compare_metrics(self.served, DECIDING, self.tolerances)
         self.results = {(result.metric, ""): result for result in results}
-        unsure = [result for result in results if result.outcome == UNDECIDED]
-        has_enough = len(self.pairs) >= PAIRS_MIN
-        self.is_optional = has_enough and not any(map(_looks_worse, unsure))
-        self.wanted = 0 if has_enough and results and not unsure else PAIRS_MAX
+        undecided = [result for result in results if result.outcome == UNDECIDED]
+        has_enough_pairs = len(self.pairs) >= PAIRS_MIN
+        may_be_slower = any(_looks_worse(result) for result in undecided)
+        self.is_optional = has_enough_pairs and not may_be_slower
+        is_decided = has_enough_pairs and bool(results) and not undecided
+        self.wanted = 0 if is_decided else PAIRS_MAX
 
 
 def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
     """Return a run whose clients wait for slow requests, because a timeout would hide their latency."""
     patience_s = max(PATIENCE_S, space.base.op_timeout)
     spec = space.unless_stated(plain_run(space, seed, RUN_S), op_timeout=patience_s)
-    options: dict[str, object] = {COUNT_SYNCS.name: True} if counts_syncs else {}
+    default_options: dict[str, object] = {}
+    if counts_syncs:
+        default_options[COUNT_SYNCS.name] = True
     if spec.functions:
-        options[SETTLING_S.name] = 1.0
-    return natively(replace(spec, options=options | spec.options))
+        default_options[SETTLING_S.name] = 1.0
+    return natively(replace(spec, options=default_options | spec.options))
 
 
 def add_pair(bench: Bench, seed: int) -> None:
+    """Run a pair ahead of the question. ``answer`` counts it among its own."""
     spec = cost_run(bench.prepared.space, seed, counts_syncs=bench.counts_syncs)
     bench.without_faults.append(bench.pair(spec))
 
@@ -94,74 +107,98 @@ def add_pair(bench: Bench, seed: int) -> None:
 def answer(
     inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float], accepting: Collection[Acceptance] = ()
 ) -> Answer:
-    """Run pairs until every metric is decided or the time is up. One that looks worse may take longer."""
-
-    def measure(spec: RunSpec, _scenario: str, _base: str) -> Pair:
-        bench.without_faults.append(bench.pair(spec))
-        return _measured(*bench.without_faults[-1])
-
-    def may_begin(trial: CostTrial[Measurements]) -> bool:
-        is_late = trial.is_optional and inquiry.left_s() <= 0
-        return bench.runs.has_time() and not (is_late or bench.has_failed)
-
-    def execute(next_turn: NextTurn) -> Iterator[Ended]:
-        for trial, number in iter(next_turn, None):
-            yield (trial, number), trial.measure(replace(spec, seed=spec.seed + number), CALM, inquiry.base)
-
-    spec = cost_run(bench.prepared.space, inquiry.seed, counts_syncs=bench.counts_syncs)
-    trial = _RealTrial(
-        CostSetup(CALM, spec), measure, {**TOLERANCES, **tolerances}, begun=len(bench.without_faults)
-    )
-    for number, runs in enumerate(bench.without_faults):
-        trial.add(number, _measured(*runs))
-    run_pairs([trial], may_begin, execute)
+    """Compare the costs of both versions, and return the answer with a finding for each slowdown."""
+    trial = _run_trial(inquiry, bench, tolerances)
     if bench.has_failed:
         return skipped.after_failure()
-    found = _answer(trial, [_measured(*runs) for runs in bench.under_kills])
-    if worse := [result for result in trial.results.values() if result.outcome == WORSE]:
-        pairs = [runs for runs in bench.without_faults if all(map(_has_served, runs))]
-        rejections = new_rejections(*map(_responses, zip(*pairs, strict=True)))
-        ranking = ranked(result._replace(rejections=rejections) for result in worse)
-        found.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
+    pairs_under_kills = [_measurements_of_pair(base, change) for base, change in bench.under_kills]
+    costs_answer = Answer(summary=_summary(trial))
+    costs_answer.table = _table(trial, pairs_under_kills)
+    worse_results = [result for result in trial.results.values() if result.outcome == WORSE]
+    if worse_results:
+        rejections = _describe_new_rejections(bench.without_faults)
+        ranking = ranked(result._replace(rejections=rejections) for result in worse_results)
+        costs_answer.findings += slowdowns(ranking, bench.subject.spec.name, accepting)
     if len(trial.served) < PAIRS_MIN:
-        needed = f"a pass needs {PAIRS_MIN} pairs of runs"
-        if stall := trial.stall(0) or trial.stall(1):
-            found.limitations = [Limitation(Kind.NOT_COMPARABLE, f"{needed}, but {stall}")]
-        else:
-            found.limitations = [Limitation(Kind.TOO_FEW_RUNS, f"{needed}, but time ran out", MORE_TIME)]
-    return found
+        costs_answer.limitations.append(_lack_of_pairs(trial))
+    else:
+        costs_answer.limitations += _undecided_metrics(trial)
+    return costs_answer
+
+
+def _run_trial(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> _RealTrial:
+    """Run pairs until every metric is decided or the time is up. A metric that looks worse may take longer."""
+    first_spec = cost_run(bench.prepared.space, inquiry.seed, counts_syncs=bench.counts_syncs)
+
+    def measure(spec: RunSpec, _scenario: str, _base: str) -> Pair:
+        base, change = bench.pair(spec)
+        bench.without_faults.append((base, change))
+        return _measurements_of_pair(base, change)
+
+    def may_begin(trial: CostTrial[Measurements]) -> bool:
+        is_too_late = trial.is_optional and inquiry.left_s() <= 0
+        return bench.runs.has_time() and not (is_too_late or bench.has_failed)
+
+    def execute(next_turn: NextTurn) -> Iterator[Ended]:
+        while (turn := next_turn()) is not None:
+            trial, number = turn
+            spec = replace(first_spec, seed=first_spec.seed + number)
+            yield turn, trial.measure(spec, CALM, inquiry.base)
+
+    earlier_pairs = list(bench.without_faults)
+    trial = _RealTrial(
+        CostSetup(CALM, first_spec), measure, {**TOLERANCES, **tolerances}, begun=len(earlier_pairs)
+    )
+    for number, (base, change) in enumerate(earlier_pairs):
+        trial.add(number, _measurements_of_pair(base, change))
+    run_pairs([trial], may_begin, execute)
+    return trial
 
 
 def _has_served(run: RealRun) -> bool:
     return "latency_p50" in run.figures
 
 
-def _measured(base: RealRun, change: RealRun) -> Pair:
-    def of_run(run: RealRun) -> Measurements:
-        stall = "" if _has_served(run) else run.why or "no request was served"
-        return Measurements({(name, ""): value for name, value in run.figures.items()}, stall, digest=0)
-
-    return of_run(base), of_run(change)
+def _measurements_of_pair(base: RealRun, change: RealRun) -> Pair:
+    return _measurements_of_run(base), _measurements_of_run(change)
 
 
-def _results(
+def _measurements_of_run(run: RealRun) -> Measurements:
+    stall = ""
+    if not _has_served(run):
+        stall = run.why or "no request was served"
+    values = {(name, ""): value for name, value in run.figures.items()}
+    return Measurements(values, stall, digest=0)
+
+
+def _compare_metrics(
     pairs: Sequence[Pair], names: Iterable[str], tolerances: Mapping[str, float], where: str = CALM
 ) -> list[Result]:
-    """Compare those of the metrics that were measured in both versions."""
-    series, found = series_of(pairs), []
+    """Compare those of the named metrics that were measured in both versions."""
+    series = series_of(pairs)
+    results = []
     for name in names:
-        if values := series.get((SOURCES.get(name, name), "")):
+        figure = SOURCES.get(name, name)
+        if values := series.get((figure, "")):
             metric = with_floor(name)
-            tested = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
-            found.append(Result.of(tested, where))
-    return found
+            rank_test = look(metric, values, metric.allowed(tolerances), LEVEL, last=False)
+            results.append(Result.of(rank_test, where))
+    return results
 
 
 def _looks_worse(result: Result) -> bool:
     return result.change > result.tolerance
 
 
-def _responses(runs: Iterable[RealRun]) -> Counter[Response]:
+def _describe_new_rejections(pairs: Iterable[tuple[RealRun, RealRun]]) -> str:
+    """Say which requests the change rejects more often than the base. The text is empty if there are none."""
+    served_pairs = [(base, change) for base, change in pairs if _has_served(base) and _has_served(change)]
+    of_base = _count_responses(base for base, _ in served_pairs)
+    of_change = _count_responses(change for _, change in served_pairs)
+    return new_rejections(of_base, of_change)
+
+
+def _count_responses(runs: Iterable[RealRun]) -> Counter[Response]:
     counts: Counter[Response] = Counter()
     for run in runs:
         with suppress(UsageError):
@@ -169,25 +206,46 @@ def _responses(runs: Iterable[RealRun]) -> Counter[Response]:
     return counts
 
 
-def _answer(trial: _RealTrial, under_kills: Sequence[Pair]) -> Answer:
-    """Return the summary and the table, and say what is still open."""
-    pairs, results = trial.served, trial.results.values()
-    measured = [result.metric for result in results]
-    absent = [name for name in DECIDING if name not in measured]
-    rest = f"; not measured: {', '.join(absent)}" if absent else ""
-    runs_of = f"{count(len(pairs), 'pair')} of runs" + (f" of {trial.setup.spec.workload}" if pairs else "")
-    found = Answer(summary=f"Compared {listing(measured) or 'nothing'} in {runs_of}{rest}.")
-    found.table = [HEADINGS, *(result.row() for result in results)]
-    shown = _results(pairs, ["latency_p99"], {}) + _results(under_kills, ["failover", "gap"], {}, "restarts")
-    for result in shown:
-        found.table.append(
-            [result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"]
-        )
-    unsure = [result for result in results if result.outcome == UNDECIDED]
-    for result in filter(_looks_worse, unsure):
-        subject = f"the {result}, which may be chance"
-        found.limitations.append(Limitation(Kind.COST_UNDECIDED, subject, MORE_TIME_OR_TOLERANCE))
-    if varied := [METRICS[result.metric].words for result in unsure if not _looks_worse(result)]:
-        subject = f"the {listing(varied, len(varied))} varied too much to rule out a slowdown"
-        found.limitations.append(Limitation(Kind.COST_UNMEASURED, subject, MORE_TIME))
-    return found
+def _summary(trial: _RealTrial) -> str:
+    measured = [result.metric for result in trial.results.values()]
+    summary = f"Compared {listing(measured) or 'nothing'} in {count(len(trial.served), 'pair')} of runs"
+    if trial.served:
+        summary += f" of {trial.setup.spec.workload}"
+    if unmeasured := [name for name in DECIDING if name not in measured]:
+        summary += f"; not measured: {', '.join(unmeasured)}"
+    return f"{summary}."
+
+
+def _table(trial: _RealTrial, pairs_under_kills: Sequence[Pair]) -> list[list[str]]:
+    """Return the headings, a row for each deciding metric, and then the rows of those that are only shown."""
+    table = [HEADINGS]
+    table += [result.row() for result in trial.results.values()]
+    only_shown = _compare_metrics(trial.served, ["latency_p99"], {})
+    only_shown += _compare_metrics(pairs_under_kills, ["failover", "gap"], {}, "restarts")
+    for result in only_shown:
+        table.append([result.metric, result.where, *result.figures, "none", str(result.pairs), "only shown"])
+    return table
+
+
+def _lack_of_pairs(trial: _RealTrial) -> Limitation:
+    """Say why there are too few pairs for a pass."""
+    needed = f"a pass needs {PAIRS_MIN} pairs of runs"
+    if stall := trial.stall(side=0) or trial.stall(side=1):
+        return Limitation(Kind.NOT_COMPARABLE, f"{needed}, but {stall}")
+    return Limitation(Kind.TOO_FEW_RUNS, f"{needed}, but time ran out", MORE_TIME)
+
+
+def _undecided_metrics(trial: _RealTrial) -> Iterator[Limitation]:
+    """Yield a limitation for each undecided metric that looks worse, and one for all other undecided metrics."""
+    undecided = [result for result in trial.results.values() if result.outcome == UNDECIDED]
+    noisy_metrics = []
+    for result in undecided:
+        if _looks_worse(result):
+            yield Limitation(
+                Kind.COST_UNDECIDED, f"the {result}, which may be chance", MORE_TIME_OR_TOLERANCE
+            )
+        else:
+            noisy_metrics.append(METRICS[result.metric].words)
+    if noisy_metrics:
+        lack = f"the {listing(noisy_metrics, len(noisy_metrics))} varied too much to rule out a slowdown"
+        yield Limitation(Kind.COST_UNMEASURED, lack, MORE_TIME)

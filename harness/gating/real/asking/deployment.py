@@ -18,7 +18,7 @@ from harness.gating.results.failed_runs import finding_of_run
 from harness.gating.simulated.upgrades.deployment import MIXED
 from harness.hunting.recipes.real import bare_quorums
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS
-from harness.hunting.search_space.space import runnable
+from harness.hunting.search_space.space import SearchSpace, runnable
 from harness.hunting.search_space.workload_ranking import telling
 from harness.limitations import Kind, Limitation
 from harness.planning.guest import with_timing
@@ -29,7 +29,8 @@ from nemeses.fault import Fault
 from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
 from splitbrain_io.english import count, listing
 
-NEW_LAGS, OLD_LAGS = "new-lags", "old-lags"
+NEW_LAGS = "new-lags"
+OLD_LAGS = "old-lags"
 WORDS = {
     CANARY: "a partly upgraded cluster",
     NEW_LAGS: "a new node that catches up from an old one",
@@ -37,147 +38,200 @@ WORDS = {
     ROLLING: "a rolling upgrade",
     ROLLBACK: "a rollback",
 }
-RECOVERIES, RUN_S = 12, (10.0, 60.0)
-"""the length of a run in recovery times, and its bounds"""
+"""The reports describe each upgrade run, by its name, in these words."""
+RECOVERIES = 12
+"""An upgrade run lasts this many of the system's recovery times, within the next two bounds."""
+RUN_S_MIN = 10.0
+RUN_S_MAX = 60.0
 CONTROLS = 2
-"""how often the new version alone must pass a schedule in which a line accepts a break"""
+"""If a checked-in line accepts a break, the new version alone must pass the same schedule this many times."""
 WORKLOADS_MAX = 4
-"""how many of the workloads that a system declares are upgraded"""
+"""The upgrade runs cover at most this many of the workloads that a system declares."""
+NO_KEY = ""
+"""A finding has this key if no checked-in line can accept it."""
 
 
 class Deployments:
     """The runs in which both versions are in one cluster. Checked-in lines accept the findings in ``accepted``."""
 
     def __init__(self, bench: Bench, accepted: Collection[str] = ()) -> None:
-        self._accepted = accepted
+        self._accepted_keys = accepted
         self._bench = bench
         self._runs: dict[str, RealRun] = {}
-        self._cases: list[FailureCase] = []
+        """This maps the name of each upgrade to its latest run."""
         self._breaks: dict[str, Finding] = {}
+        """These failures are due to the change. Each is under the key by which a checked-in line can accept it."""
+        self._other_cases: list[FailureCase] = []
+        """These failures were not shown to be due to the change."""
 
     def run(self, inquiry: Inquiry, at_once: int = PAIR) -> None:
+        """Run the upgrades on ``at_once`` clusters, and attribute their failures."""
         bench = self._bench
-        specs = dict(self._specs(inquiry.seed))
-        self._runs = dict(zip(specs, bench.runs.execute(specs, at_once, 1), strict=True))
-        again = {name: spec for name, spec in self._specs(inquiry.seed + 1) if self._runs[name].unknown}
-        self._runs |= zip(again, bench.runs.execute(again, PAIR, 1), strict=True)
-        if first := next((run for run in self._runs.values() if run.entry), None):
-            bench.under_kills.append(bench.pair(first.spec))
+        self._runs = self._execute(self._upgrade_specs(inquiry.seed), at_once)
+        # An upgrade without a verdict gets one more try, with another seed.
+        next_specs = self._upgrade_specs(inquiry.seed + 1)
+        retries = {name: spec for name, spec in next_specs.items() if self._runs[name].unknown}
+        self._runs |= self._execute(retries, PAIR)
+
+        # On one version alone, an upgrade's steps are restarts, which show the time to fail over.
+        completed_runs = [run for run in self._runs.values() if run.entry]
+        if completed_runs:
+            bench.under_kills.append(bench.pair(completed_runs[0].spec))
+
         for name, run in self._runs.items():
-            is_stopped = bench.has_new_failure or any(key not in self._accepted for key in self._breaks)
-            if run.anomalies and not is_stopped and _key(name) not in self._breaks:
-                self._examine(name, run)
+            is_already_found = _acceptance_key(name) in self._breaks
+            if run.anomalies and not is_already_found and not self._is_change_stopped():
+                self._attribute(name, run)
 
-    def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
-        space, subject = self._bench.prepared.space, self._bench.subject
-        time_limit = min(max(RECOVERIES * (space.base.recovery_s or 0), RUN_S[0]), RUN_S[1])
+    def _execute(self, specs: dict[str, RunSpec], at_once: int) -> dict[str, RealRun]:
+        """Execute the named runs, each as soon as one of ``at_once`` clusters is free."""
+        runs = self._bench.runs.execute(specs, at_once, 1)
+        return dict(zip(specs, runs, strict=True))
+
+    def _is_change_stopped(self) -> bool:
+        has_unaccepted_break = any(key not in self._accepted_keys for key in self._breaks)
+        return self._bench.has_new_failure or has_unaccepted_break
+
+    def _upgrade_specs(self, seed: int) -> dict[str, RunSpec]:
+        """Return the upgrade runs by their names."""
+        space = self._bench.prepared.space
+        subject = self._bench.subject
+        recoveries_s = RECOVERIES * (space.base.recovery_s or 0)
+        time_limit = min(max(recoveries_s, RUN_S_MIN), RUN_S_MAX)
         plain = subject.marked(replace(plain_run(space, seed, time_limit), upgrade_from=subject.base))
-        if plain.nodes > 1:
-            kills = (kill for kill in ("kill:leader", "kill:one") if runnable(plain, nemesis=[kill]))
-            allowed = list(kills)[:1] if "kill" in space.faults else []
-            yield CANARY, replace(plain, nemesis=[f"{NAME}:{CANARY}", *allowed])
-        for name in (ROLLING, ROLLBACK):
-            yield name, replace(plain, nemesis=[f"{NAME}:{name}"])
-        if bare_quorums.is_possible(space):
-            yield from ((name, spec) for name, spec in catch_up_runs(plain) if spec.time_limit <= max(RUN_S))
-        declared = space.workloads if space.system.workloads or subject.choices.workloads else ()
-        others = [name for name in dict.fromkeys((*telling(space.workloads), *declared)) if name in declared]
-        for workload in [name for name in others if name != plain.workload][: WORKLOADS_MAX - 1]:
-            yield (
-                f"{ROLLING}-{slug(workload)}",
-                replace(plain, workload=workload, nemesis=[f"{NAME}:{ROLLING}"]),
-            )
 
-    def _examine(self, name: str, run: RealRun) -> None:
-        attribution, key = self._bench.attribution, _key(name)
-        subject = _words(name, run).capitalize()
-        if key in self._accepted and self._passes_alone(run):
+        specs = {}
+        if plain.nodes > 1:
+            specs[CANARY] = _canary_run(space, plain)
+        for variant in (ROLLING, ROLLBACK):
+            specs[variant] = replace(plain, nemesis=[f"{NAME}:{variant}"])
+        if bare_quorums.is_possible(space):
+            specs |= {name: spec for name, spec in catch_up_runs(plain) if spec.time_limit <= RUN_S_MAX}
+        other_workloads = [name for name in self._declared_workloads() if name != plain.workload]
+        for workload in other_workloads[: WORKLOADS_MAX - 1]:
+            spec = replace(plain, workload=workload, nemesis=[f"{NAME}:{ROLLING}"])
+            specs[f"{ROLLING}-{slug(workload)}"] = spec
+        return specs
+
+    def _declared_workloads(self) -> list[str]:
+        """Return the workloads if the system or the user has named them. The best at finding failures come first."""
+        space = self._bench.prepared.space
+        if not (space.system.workloads or self._bench.subject.choices.workloads):
+            return []
+        best_first = dict.fromkeys((*telling(space.workloads), *space.workloads))
+        return [name for name in best_first if name in space.workloads]
+
+    def _attribute(self, name: str, run: RealRun) -> None:
+        """Find out whether an upgrade failed because of the mixed versions, the new version, or neither."""
+        key = _acceptance_key(name)
+        upgrade = _words(name, run).capitalize()
+        if key in self._accepted_keys and self._new_version_passes_alone(run):
             # An intended break needs no proof, whose repetitions would take the time of the hunt.
-            text = f"{subject} failed where the new version alone passed."
-            self._breaks[key] = replace(
-                finding_of_run(run.directory, run.anomalies[0], text, run.why), key=key
-            )
+            text = f"{upgrade} failed where the new version alone passed."
+            finding = finding_of_run(run.directory, run.anomalies[0], text, run.why)
+            self._breaks[key] = replace(finding, key=key)
             return
         for case in self._bench.attribute(run, UPGRADING):
-            origin = attribution.origin(case)
+            origin = self._bench.attribution.origin(case)
             if origin == "mixed":
-                self._breaks[key] = finding_of(case, f"{subject} fails where each version alone passes.", key)
-            elif origin == "new":  # it is no incompatibility, so no line accepts it
-                self._breaks[""] = finding_of(case, f"{subject} fails, and so does the new version alone.")
+                self._breaks[key] = finding_of(case, f"{upgrade} fails where each version alone passes.", key)
+            elif origin == "new":  # This is no incompatibility, so no line accepts it.
+                self._breaks[NO_KEY] = finding_of(
+                    case, f"{upgrade} fails, and so does the new version alone."
+                )
             else:
-                self._cases.append(case)
+                self._other_cases.append(case)
 
-    def _passes_alone(self, run: RealRun) -> bool:
+    def _new_version_passes_alone(self, run: RealRun) -> bool:
         alone = self._bench.subject.on_change(run.spec)
-        controls = self._bench.runs.execute(
-            {f"change-{number}": with_timing(alone, number) for number in range(CONTROLS)}
-        )
-        return not any(one.anomalies or one.unknown for one in controls)
+        specs = {f"change-{number}": with_timing(alone, number) for number in range(CONTROLS)}
+        controls = self._bench.runs.execute(specs)
+        return all(control.is_valid for control in controls)
 
     def answer(self, unmixed: Iterable[RealRun]) -> Answer:
-        """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""
+        """Return the answer. ``unmixed`` are all runs of one version, whose logs show which exceptions are usual."""
         if not self._runs:
             if self._bench.subject.base is not None:
                 return skipped.after_failure()
             summary = "Both versions have the same images and services, so no upgrade was run."
             return Answer(summary=summary, skipped=True)
-        is_open = not all(run.is_valid for run in self._runs.values())
-        if self._bench.has_failed and not self._breaks and is_open:
+        all_passed = all(run.is_valid for run in self._runs.values())
+        has_result = all_passed or bool(self._breaks)
+        if self._bench.has_failed and not has_result:
             return skipped.after_failure()
-        checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
-        workloads = listing(list(dict.fromkeys(run.spec.workload for run in self._runs.values())))
-        summary = f"Ran {listing(list(dict.fromkeys(checked))) or 'no upgrade'}. Workloads: {workloads}."
-        answer = Answer(summary=summary, findings=list(self._breaks.values()))
-        answer.brief = f"No incompatibility in {len(checked)} upgrades and rollbacks; workloads: {workloads}."
-        if CANARY in self._runs and not {NEW_LAGS, OLD_LAGS} <= self._runs.keys():
+
+        checked = [_describe(name, run) for name, run in self._runs.items() if not run.unknown]
+        upgrades = _listing_without_repeats(checked) or "no upgrade"
+        workloads = _listing_without_repeats(run.spec.workload for run in self._runs.values())
+        answer = Answer(
+            summary=f"Ran {upgrades}. Workloads: {workloads}.",
+            brief=f"No incompatibility in {len(checked)} upgrades and rollbacks; workloads: {workloads}.",
+            findings=list(self._breaks.values()),
+        )
+        has_both_catch_ups = NEW_LAGS in self._runs and OLD_LAGS in self._runs
+        if CANARY in self._runs and not has_both_catch_ups:
             answer.summary += (
                 " Catching up between versions after a partition was not tested in both directions."
             )
-        answer.limitations += list(self._doubts())[-1:]
-        self._bench.attribution.report(self._cases, answer)
+        if doubts := list(self._doubts()):
+            answer.limitations.append(doubts[-1])
+        self._bench.attribution.report(self._other_cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
 
     def _doubts(self) -> Iterator[Limitation]:
+        """Yield a limitation for each upgrade that says nothing about compatibility."""
         for name, run in self._runs.items():
+            upgrade = _words(name, run)
             if run.unknown:
-                yield Limitation(
-                    Kind.NOT_COMPARABLE, f"{_words(name, run)} could not be checked: {run.unknown}"
-                )
-            elif run.anomalies and self._bench.has_new_failure and not self._cases:
-                yield Limitation(
-                    Kind.UNATTRIBUTED, f"{_words(name, run)} failed, but so does the new version alone"
-                )
+                yield Limitation(Kind.NOT_COMPARABLE, f"{upgrade} could not be checked: {run.unknown}")
+            elif run.anomalies and self._bench.has_new_failure and not self._other_cases:
+                yield Limitation(Kind.UNATTRIBUTED, f"{upgrade} failed, but so does the new version alone")
+
+
+def _canary_run(space: SearchSpace, plain: RunSpec) -> RunSpec:
+    """Return a run that upgrades a part of the cluster. If it can, it kills the leader, or else any node."""
+    nemesis = [f"{NAME}:{CANARY}"]
+    if "kill" in space.faults:
+        possible_kills = [kill for kill in ("kill:leader", "kill:one") if runnable(plain, nemesis=[kill])]
+        if possible_kills:
+            nemesis.append(possible_kills[0])
+    return replace(plain, nemesis=nemesis)
 
 
 def catch_up_runs(plain: RunSpec) -> Iterator[tuple[str, RunSpec]]:
     """Yield two runs in which a node falls behind, and is then needed in a quorum with the other version."""
     nodes = plain.member_names()
     handover = bare_quorums.long_handover(plain, nodes)
-    for name, upgraded in ((NEW_LAGS, nodes[:1]), (OLD_LAGS, nodes[1:])):
-        steps = [
-            Fault(
-                start_ms=number * CALM_MS,
-                stop_ms=number * CALM_MS + CRASH_MS,
-                family=NAME,
-                shape=CANARY,
-                target=(node,),
-                when_ready=True,
-            )
-            for number, node in enumerate(upgraded, 1)
-        ]
+    upgraded_nodes_by_run = {NEW_LAGS: nodes[:1], OLD_LAGS: nodes[1:]}
+    for name, upgraded_nodes in upgraded_nodes_by_run.items():
+        steps = [_upgrade_step(node, number * CALM_MS) for number, node in enumerate(upgraded_nodes, 1)]
         yield name, bare_quorums.with_handovers(replace(plain, faults=steps), [handover])
 
 
-def _key(name: str) -> str:
+def _upgrade_step(node: str, start_ms: int) -> Fault:
+    return Fault(
+        start_ms=start_ms,
+        stop_ms=start_ms + CRASH_MS,
+        family=NAME,
+        shape=CANARY,
+        target=(node,),
+        when_ready=True,
+    )
+
+
+def _acceptance_key(name: str) -> str:
+    """Return the key by which a checked-in line accepts an incompatibility in the upgrade with this name."""
     return ROLLBACK if name == ROLLBACK else MIXED
 
 
 def _words(name: str, run: RealRun) -> str:
+    """Return what findings call an upgrade. Those that ``WORDS`` lacks are rolling upgrades of other workloads."""
     return WORDS.get(name) or f"{WORDS[ROLLING]} of {run.spec.workload}"
 
 
-def _described(name: str, run: RealRun) -> str:
+def _describe(name: str, run: RealRun) -> str:
+    """Describe an upgrade and its faults for the summary, which lists the workloads separately."""
     words = WORDS.get(name, WORDS[ROLLING])
     partitions = run.entry.bite.get("partition") if run.entry else None
     if partitions and not partitions.effective:
@@ -186,17 +240,24 @@ def _described(name: str, run: RealRun) -> str:
     return f"{words} with {count(kills, 'kill')}" if kills else words
 
 
+def _listing_without_repeats(items: Iterable[str]) -> str:
+    return listing(list(dict.fromkeys(items)))
+
+
 def mixed_exceptions(mixed: Sequence[RealRun], unmixed: Iterable[RealRun]) -> Iterator[Finding]:
     """Warn of each kind of exception that the nodes logged only while the cluster had both versions."""
-    logged = [(run, line) for run in mixed for line in logs.lines(run.directory) if line.frames]
-    usual = {line.template for run in unmixed for line in logs.lines(run.directory)} if logged else set()
-    counts = Counter(line.template for _, line in logged if line.template not in usual)
+    exceptions = [(run, line) for run in mixed for line in logs.lines(run.directory) if line.frames]
+    if not exceptions:
+        return
+    usual_templates = {line.template for run in unmixed for line in logs.lines(run.directory)}
+    counts = Counter(line.template for _, line in exceptions if line.template not in usual_templates)
     for template, times in counts.most_common():
-        run, line = next(one for one in logged if one[1].template == template)
-        exception = one_line(line.text.decode(errors="replace"))
+        first_run, first_line = next((run, line) for run, line in exceptions if line.template == template)
+        exception = one_line(first_line.text.decode(errors="replace"))
+        log_file = logs.log_files(first_run.directory)[first_line.node]
         yield Finding(
             text=f"Only clusters with both versions logged this exception, {count(times, 'time')}: {exception}",
             level="warning",
-            details=[f"The first is in line {line.number} of {logs.log_files(run.directory)[line.node]}."],
-            run=str(run.directory),
+            details=[f"The first is in line {first_line.number} of {log_file}."],
+            run=str(first_run.directory),
         )

@@ -17,18 +17,22 @@ def findings(bench: Bench) -> list[Finding]:
 
     Whether a node starts may depend on the change, so that is left to the gate's own runs.
     """
-    space, unserved = bench.prepared.space, bench.prepared.trials.unserved
-    is_decided = bench.has_failed and not bench.base_failure
-    if is_decided or is_stack(bench.subject.spec) or not space.system.is_probed:
+    space = bench.prepared.space
+    change_has_failed = bench.has_failed and not bench.base_failure
+    if change_has_failed or is_stack(bench.subject.spec) or not space.system.is_probed:
         return []
-    suspects = [name for name in space.workloads if name in unserved]
-    found = examine(replace(space, workloads=suspects[:1] or space.workloads))
-    mistakes = [one for one in found.problems if one.part not in (START, RESTART)]
-    fails_on_base = bool(suspects or bench.base_failure)
-    for one in mistakes:
-        if one.severity is Severity.FATAL and fails_on_base and not bench.has_new_failure:
-            raise UsageError(f"gate: {found.workload} works on neither version: {one.text}")
-    texts = [f"Check the setup: {one.text}." for one in mistakes if one.is_of_setup]
+
+    unserved_workloads = [name for name in space.workloads if name in bench.prepared.trials.unserved]
+    examined_workloads = unserved_workloads[:1] if unserved_workloads else space.workloads
+    examination = examine(replace(space, workloads=examined_workloads))
+    mistakes = [problem for problem in examination.problems if problem.part not in (START, RESTART)]
+
+    fails_on_base = bool(unserved_workloads or bench.base_failure)
+    fatal_mistakes = [mistake for mistake in mistakes if mistake.severity is Severity.FATAL]
+    if fatal_mistakes and fails_on_base and not bench.has_new_failure:
+        raise UsageError(f"gate: {examination.workload} works on neither version: {fatal_mistakes[0].text}")
+
+    texts = [f"Check the setup: {mistake.text}." for mistake in mistakes if mistake.is_of_setup]
     for text in texts:
         say(text)
     return [Finding(text=text, level="warning") for text in texts]

@@ -18,9 +18,9 @@ import msgspec
 from harness.live.faults.file_log import FILE, START, SYNC_ALL
 
 REMAINING_MAX = 0.6
-"""The share of a step's syncs that may remain if one has vanished. Of two syncs in a commit, half remain."""
+"""A sync has vanished only if at most this share of a step's syncs remains. Of two in a commit, half remain."""
 FOLLOWERS = 3
-"""how many different operations of a thread count as just after a step"""
+"""This many different operations of a thread count as being just after a step."""
 
 
 class Operation(msgspec.Struct):
@@ -45,16 +45,18 @@ class SyncCounts:
     """What the nodes of one run did."""
 
     reached: Counter[SyncStep] = field(default_factory=Counter)
+    """This counts how often each step occurred."""
     synced: Counter[SyncStep] = field(default_factory=Counter)
-    """how often the step was the last change to its target before a sync"""
+    """This counts how often each step was the last change to its target before a sync."""
     discarded: Counter[SyncStep] = field(default_factory=Counter)
-    """how often it was the last change to a file that was deleted or replaced, and never synced"""
+    """This counts how often each step was the last change to a file that was deleted or replaced without any sync."""
     followers: defaultdict[SyncStep, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
-    """the crash points that its thread reached next"""
+    """For each step, this counts the crash points that its thread reached next."""
     directories: set[str] = field(default_factory=set)
-    """the synced targets that are directories"""
+    """These synced targets are directories."""
 
     def rate(self, step: SyncStep) -> float:
+        """Return the share of a step's occurrences that were synced."""
         return self.synced[step] / self.reached[step]
 
 
@@ -64,39 +66,43 @@ class _File:
 
     name: str
     last_step: SyncStep | None
-    """None while all its changes are synced"""
+    """This is the file's latest step that no sync has followed. It is None while all changes are synced."""
     was_synced: bool = False
 
 
-class _Life:
+class _NodeLife:
     """Follows a node's files from one of its starts to the next."""
 
     def __init__(self, counts: SyncCounts) -> None:
         self._counts = counts
         self._files: dict[str, _File] = {}
-        self._recent: defaultdict[int, deque[SyncStep]] = defaultdict(lambda: deque(maxlen=FOLLOWERS))
+        self._recent_steps: defaultdict[int, deque[SyncStep]] = defaultdict(lambda: deque(maxlen=FOLLOWERS))
+        """This maps each thread to its latest steps."""
         self._has_synced_all = False
 
     def apply(self, operation: Operation) -> None:
-        verb = operation.verb
-        if verb == SYNC_ALL:
+        """Count an operation: as a sync, as a step of its own, and as a follower of its thread's latest steps."""
+        if operation.verb == SYNC_ALL:
             self._has_synced_all = True
             for file in self._files.values():
                 self._sync(file)
             return
-        point = f"{verb} {_pattern(operation.new_path if verb == 'link' else operation.path)}"
-        recent = self._recent[operation.thread]
-        for step in recent:
-            self._counts.followers[step][point] += 1
-        for file in self._changed_by(operation):
-            file.last_step = SyncStep(point, file.name)
-            self._counts.reached[file.last_step] += 1
-            if file.last_step not in recent:
-                recent.append(file.last_step)
+        path = operation.new_path if operation.verb == "link" else operation.path
+        point = f"{operation.verb} {_pattern(path)}"
+        recent_steps = self._recent_steps[operation.thread]
+        for earlier_step in recent_steps:
+            self._counts.followers[earlier_step][point] += 1
+        for file in self._update_files(operation):
+            step = SyncStep(point, file.name)
+            file.last_step = step
+            self._counts.reached[step] += 1
+            if step not in recent_steps:
+                recent_steps.append(step)
 
-    def _changed_by(self, operation: Operation) -> list[_File]:
+    def _update_files(self, operation: Operation) -> list[_File]:
         """Apply an operation to the files, and return those that need a sync because of it."""
-        path, new_path = operation.path, operation.new_path
+        path = operation.path
+        new_path = operation.new_path
         match operation.verb:
             case "sync":
                 self._sync(self._file(path))
@@ -114,12 +120,14 @@ class _Life:
                 return [self._parent(new_path)]
             case "rename":
                 self._move(path, new_path)
-                parents = {dirname(one): self._parent(one) for one in (path, new_path)}
-                return list(parents.values())
+                if dirname(path) == dirname(new_path):
+                    return [self._parent(path)]
+                return [self._parent(path), self._parent(new_path)]
         return [self._file(path)]
 
     def _file(self, path: str) -> _File:
-        if path not in self._files:  # an earlier life may have left it unsynced
+        """Return the file at a path. If it is from before the node's start, it may need a sync since then."""
+        if path not in self._files:
             start = SyncStep(START, _pattern(path))
             self._files[path] = _File(start.target, start, was_synced=True)
             self._counts.reached[start] += 1
@@ -133,19 +141,25 @@ class _Life:
     def _sync(self, file: _File) -> None:
         if file.last_step:
             self._counts.synced[file.last_step] += 1
-        file.last_step, file.was_synced = None, True
+        file.last_step = None
+        file.was_synced = True
 
     def _discard(self, path: str) -> None:
+        """Forget a path, and count its file as discarded if that was its last name and it was never synced."""
         file = self._files.pop(path, None)
         if file and file.last_step and not file.was_synced:
             has_other_name = any(other is file for other in self._files.values())
-            self._counts.discarded[file.last_step] += not has_other_name
+            if not has_other_name:
+                self._counts.discarded[file.last_step] += 1
 
     def _move(self, path: str, new_path: str) -> None:
-        moved = [one for one in self._files if (one + "/").startswith(path + "/")]
-        files = {new_path + one.removeprefix(path): self._files.pop(one) for one in moved}
+        """Rename a file, or a directory with all that is below it. This replaces what was at the new path."""
+        moved_files = {}
+        for old_path in list(self._files):
+            if old_path == path or old_path.startswith(f"{path}/"):
+                moved_files[new_path + old_path.removeprefix(path)] = self._files.pop(old_path)
         self._discard(new_path)
-        self._files |= files
+        self._files |= moved_files
 
 
 def _pattern(path: str) -> str:
@@ -155,11 +169,12 @@ def _pattern(path: str) -> str:
 
 
 def counted(operations: Iterable[Operation]) -> SyncCounts:
+    """Count the steps and syncs in the operations of a run."""
     counts = SyncCounts()
-    life = _Life(counts)
+    life = _NodeLife(counts)
     for operation in operations:
         if operation.verb == START:
-            life = _Life(counts)
+            life = _NodeLife(counts)
         else:
             life.apply(operation)
     return counts
@@ -169,46 +184,62 @@ def operations_of(run: Path) -> Iterator[Operation]:
     """Yield the operations of one node after another."""
     for log in sorted(run.glob(f"nodes/*/{FILE}")):
         for line in log.read_bytes().splitlines():
-            with suppress(msgspec.MsgspecError):  # a kill has cut the line, or a name is no UTF-8
+            with suppress(msgspec.MsgspecError):  # A kill has cut the line, or a name is not UTF-8.
                 yield msgspec.json.decode(line, type=Operation)
 
 
 Pair = tuple[SyncCounts, SyncCounts]
-"""a run of the base, and the same run of the change"""
+"""A pair has the counts of a run of the base, and then those of the same run of the change."""
 
 
 def missing_syncs(pairs: Sequence[Pair]) -> dict[SyncStep, list[Pair]]:
     """Return each step that lacks a sync in all pairs whose two runs have reached it, with these pairs."""
-    found = {}
-    for step in sorted({step for base, _ in pairs for step in base.synced}):
-        telling = [(base, change) for base, change in pairs if base.reached[step] and change.reached[step]]
-        is_missing = _is_discarded(step, telling, pairs) or _is_synced_less(step, telling)
-        if telling and is_missing:
-            found[step] = telling
-    return found
+    missing = {}
+    synced_by_base = {step for base, _ in pairs for step in base.synced}
+    for step in sorted(synced_by_base):
+        reaching_pairs = [
+            (base, change) for base, change in pairs if base.reached[step] and change.reached[step]
+        ]
+        if not reaching_pairs:
+            continue
+        if _is_discarded(step, reaching_pairs, pairs) or _is_synced_less(step, reaching_pairs):
+            missing[step] = reaching_pairs
+    return missing
 
 
-def _is_discarded(step: SyncStep, telling: Sequence[Pair], pairs: Sequence[Pair]) -> bool:
+def _is_discarded(step: SyncStep, reaching_pairs: Sequence[Pair], all_pairs: Sequence[Pair]) -> bool:
     """Return whether only the change leaves some files without any sync, however many others it syncs."""
-    if any(base.discarded[step] for base, _ in pairs):
+    if any(base.discarded[step] for base, _ in all_pairs):
         return False
-    return all(base.synced[step] and change.discarded[step] for base, change in telling)
+    return all(base.synced[step] and change.discarded[step] for base, change in reaching_pairs)
 
 
 def _is_synced_less(step: SyncStep, pairs: Sequence[Pair]) -> bool:
+    """Return whether the change syncs clearly less after a step, in each of the pairs, which all reach it."""
     for base, change in pairs:
-        has_fewer = change.synced[step] <= REMAINING_MAX * base.synced[step]
-        if not (has_fewer and change.rate(step) <= REMAINING_MAX * base.rate(step)):
+        has_fewer_syncs = change.synced[step] <= REMAINING_MAX * base.synced[step]
+        has_lower_rate = change.rate(step) <= REMAINING_MAX * base.rate(step)
+        if not (has_fewer_syncs and has_lower_rate):
             return False
-    is_apart = all(change.rate(step) < base.rate(step) for base, _ in pairs for _, change in pairs)
-    return is_apart and not _has_moved(step, pairs)
+    highest_of_change = max(change.rate(step) for _, change in pairs)
+    lowest_of_base = min(base.rate(step) for base, _ in pairs)
+    return highest_of_change < lowest_of_base and not _has_moved(step, pairs)
 
 
 def _has_moved(step: SyncStep, pairs: Sequence[Pair]) -> bool:
     """Return whether the change syncs the target after a new step, or makes up for half of the loss elsewhere."""
-    before = sum((base.synced for base, _ in pairs), Counter[SyncStep]())
-    after = sum((change.synced for _, change in pairs), Counter[SyncStep]())
-    others = [other for other in before | after if other.target == step.target and other != step]
-    has_new_step = any(other not in before and all(c.synced[other] for _, c in pairs) for other in others)
-    gained = sum(after[other] - before[other] for other in others)
-    return has_new_step or 2 * gained >= before[step] - after[step]
+    base_syncs: Counter[SyncStep] = Counter()
+    change_syncs: Counter[SyncStep] = Counter()
+    for base, change in pairs:
+        base_syncs += base.synced
+        change_syncs += change.synced
+    synced_steps = base_syncs.keys() | change_syncs.keys()
+    other_steps = [other for other in synced_steps if other.target == step.target and other != step]
+
+    new_steps = [other for other in other_steps if other not in base_syncs]
+    for new_step in new_steps:
+        if all(change.synced[new_step] for _, change in pairs):
+            return True
+    lost = base_syncs[step] - change_syncs[step]
+    gained = sum(change_syncs[other] - base_syncs[other] for other in other_steps)
+    return 2 * gained >= lost

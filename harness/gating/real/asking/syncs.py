@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from harness.gating.answers import Finding
 from harness.gating.real.asking.sync_counts import (
     FOLLOWERS,
     Pair,
+    SyncCounts,
     SyncStep,
     counted,
     missing_syncs,
@@ -33,26 +34,31 @@ from nemeses.fault import Fault
 from nemeses.types import maintenance
 from splitbrain_io.english import count, listing
 
-PAIRS, PAIRS_MAX = 5, 7
-"""how many pairs of runs must lack a sync, and how many are run if some do not reach its step"""
+PAIRS = 5
+"""A finding needs this many pairs of runs in which the change lacks the sync."""
+PAIRS_MAX = 7
+"""At most this many pairs are run, which allows for some that do not reach the sync's step."""
 PHASE_MS = 2_500
-"""how long the nodes work between two restarts, and how long a power loss waits for its point"""
+"""The nodes work for this long between two restarts, and a power loss waits this long for its crash point."""
 MAINTENANCE: dict[str, int | str] = {"pause_ms": 300, "workers": 1, "operation": maintenance.ALL}
+"""The maintenance fault has these parameters in all runs that concern syncs."""
 RESTARTS = ("restart", "kill")
+"""A compared run stops and starts all nodes once with each of these fault types."""
 AIMS = 4
-"""the power losses in one run"""
+"""An aimed run cuts the power at a crash point this many times."""
 NAMES_MAX = 3
+"""A note lists at most this many files."""
 
 
 @dataclass
 class SyncComparison:
-    """Takes one pair of runs, unless a sync seems to be missing."""
+    """Compares the syncs of both versions. That takes one pair of runs, unless a sync seems to be missing."""
 
     bench: Bench
     seed: int
 
     def findings(self) -> list[Finding]:
-        """Return a warning for each file that lacks a sync. Failed runs go to the bench."""
+        """Return a warning for each file that lacks a sync, or else one note. The bench attributes failed runs."""
         space = self.bench.prepared.space
         if not TRACE_WRITES.scope.includes(natively(space.base), space.system):
             return [_not_compared("that needs a third-party program in the `process` environment")]
@@ -61,63 +67,68 @@ class SyncComparison:
         pairs: list[Pair] = []
         suspects: dict[SyncStep, list[Pair]] = {}
         for number in range(PAIRS_MAX):
-            base, change = self._pair(self.seed + number)
+            base, change = self._run_pair(self.seed + number)
             if not (base.entry and change.entry) or self.bench.has_failed:
                 return [_not_compared(base.why or change.why or "the change has already failed")]
-            pairs.append((counted(operations_of(base.directory)), counted(operations_of(change.directory))))
-            left = PAIRS_MAX - len(pairs)
-            suspects = {
-                step: seen for step, seen in missing_syncs(pairs).items() if len(seen) + left >= PAIRS
-            }
-            if all(len(seen) >= PAIRS for seen in suspects.values()):
+            pairs.append((_sync_counts_of(base), _sync_counts_of(change)))
+            suspects = _provable_suspects(pairs)
+            needs_more_pairs = any(len(reaching_pairs) < PAIRS for reaching_pairs in suspects.values())
+            if not needs_more_pairs:
                 break
-        found = [self._warning(step, suspects[step]) for step in _one_for_each_target(suspects)]
-        return found or [_compared(pairs)]
+        if not suspects:
+            return [_note_without_proof(pairs)]
+        return [self._test_and_warn(step, suspects[step]) for step in _worst_step_of_each_target(suspects)]
 
-    def _pair(self, seed: int) -> list[RealRun]:
-        bench, spec = self.bench, compared_run(self.bench.prepared.space, seed)
+    def _run_pair(self, seed: int) -> list[RealRun]:
+        bench = self.bench
+        spec = compared_run(bench.prepared.space, seed)
         specs = {"syncs-base": bench.subject.on_base(spec), "syncs-change": bench.subject.on_change(spec)}
         base, change = bench.runs.execute(specs)
-        if base.entry:  # else the system may not start under interception, which is no failure of the change
+        if (
+            base.entry
+        ):  # Otherwise the system may not start under interception, which is no failure of the change.
             bench.compare(base, change)
         return [base, change]
 
-    def _warning(self, step: SyncStep, pairs: Sequence[Pair]) -> Finding:
-        runs = self._cut_power(_aims(step, pairs))
-        losses = sum(
-            run.entry.bite["step"].effective for run in runs if run.entry and "step" in run.entry.bite
-        )
+    def _test_and_warn(self, step: SyncStep, pairs: Sequence[Pair]) -> Finding:
+        """Cut the power just after a step that lacks its sync, and return a warning that includes the outcome."""
+        runs = self._cut_power(_crash_points_after(step, pairs))
+        power_losses = sum(_effective_power_losses(run) for run in runs)
         is_directory = any(step.target in base.directories for base, _ in pairs)
-        when = "a start" if step.point == START else f"the step `{step.point}`"
-        what = f"the {'directory' if is_directory else 'file'} `{step.target}`"
-        sentences = [f"A sync has vanished: the base syncs {what} after {when}, and the change omits that."]
         if is_directory:
-            sentences.append(
-                "Splitbrain's disk, like ext4, cannot show the loss, but other file systems can."
-            )
-        elif not losses:
-            sentences.append("No power loss was injected at that step.")
+            outcome = "Splitbrain's disk, like ext4, cannot show the loss, but other file systems can."
+        elif not power_losses:
+            outcome = "No power loss was injected at that step."
         elif all(run.is_valid for run in runs):
-            sentences.append("Power losses just after that step showed no failure.")
+            outcome = "Power losses just after that step showed no failure."
         else:
-            sentences.append("A run with power losses just after that step did not pass.")
+            outcome = "A run with power losses just after that step did not pass."
+        what = f"the directory `{step.target}`" if is_directory else f"the file `{step.target}`"
+        when = "a start" if step.point == START else f"the step `{step.point}`"
+        target_as_one_word = "_".join(step.target.split())
         return Finding(
-            text=" ".join(sentences),
+            text=f"A sync has vanished: the base syncs {what} after {when}, and the change omits that. {outcome}",
             level="warning",
-            key=OF_A_SYNC + "_".join(step.target.split()),
-            details=[*_figures(step, pairs), f"Power was cut just after it {count(losses, 'time')}."],
+            key=OF_A_SYNC + target_as_one_word,
+            details=[
+                _describe_counts("base", step, [base for base, _ in pairs]),
+                _describe_counts("change", step, [change for _, change in pairs]),
+                f"Power was cut just after it {count(power_losses, 'time')}.",
+            ],
         )
 
-    def _cut_power(self, aims: Sequence[str]) -> list[RealRun]:
+    def _cut_power(self, crash_points: Sequence[str]) -> list[RealRun]:
         """Cut the power at these points, in service and in recovery, and return the runs."""
-        bench, space = self.bench, self.bench.prepared.space
+        bench = self.bench
+        space = bench.prepared.space
         if POWER_LOSS not in space.faults or bench.has_failed:
             return []
-        specs = {
-            f"syncs-{during}": bench.subject.on_change(aimed_run(space, self.seed, aims, during))
-            for during in (SERVICE, RECOVERY)
-        }
-        runs = bench.runs.execute({name: spec for name, spec in specs.items() if runnable(spec)})
+        specs = {}
+        for during in (SERVICE, RECOVERY):
+            spec = bench.subject.on_change(aimed_run(space, self.seed, crash_points, during))
+            if runnable(spec):
+                specs[f"syncs-{during}"] = spec
+        runs = bench.runs.execute(specs)
         for run in runs:
             if run.entry:
                 bench.examine(run)
@@ -126,20 +137,29 @@ class SyncComparison:
 
 def compared_run(space: SearchSpace, seed: int) -> RunSpec:
     """Return a run that records its file operations, with a graceful restart and a kill of all nodes."""
+    phases = len(RESTARTS) + 1
     phase_ms = _phase_ms(space)
     if "time_limit" in space.stated:
-        phase_ms = min(phase_ms, round(1000 * space.base.time_limit) // (len(RESTARTS) + 1))
-    families = [family for family in RESTARTS if space.has(f"{family}:all") and phase_ms >= CALM_MS]
-    faults = [_outage(family, number * phase_ms) for number, family in enumerate(families, 1)]
-    spec = _run(space, seed, faults, max(1, (len(RESTARTS) + 1) * phase_ms))
+        time_limit_ms = round(1000 * space.base.time_limit)
+        phase_ms = min(phase_ms, time_limit_ms // phases)
+    has_time_to_restart = phase_ms >= CALM_MS
+    fault_types = [name for name in RESTARTS if space.has(f"{name}:all") and has_time_to_restart]
+    faults = [_outage(fault_type, number * phase_ms) for number, fault_type in enumerate(fault_types, 1)]
+    spec = _run_with_faults(space, seed, faults, length_ms=max(1, phases * phase_ms))
     return replace(spec, options={**spec.options, TRACE_WRITES.name: True})
 
 
 def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -> RunSpec:
-    """Return a run that cuts the power at each point in turn. A recovery is that from a loss on all nodes."""
-    faults, phase_ms = [], _phase_ms(space)
+    """Return a run that cuts the power at each of the crash points ``aims`` in turn.
+
+    To cut it ``during`` a recovery, the run first causes one with a power loss on all nodes.
+    """
+    phase_ms = _phase_ms(space)
+    faults = []
     for number in range(AIMS):
         start_ms = CALM_MS + number * (phase_ms + CALM_MS)
+        if during == RECOVERY:
+            faults.append(_outage(POWER_LOSS, start_ms))
         parameters: dict[str, int | str] = {
             "point": aims[number % len(aims)],
             "during": during,
@@ -148,25 +168,24 @@ def aimed_run(space: SearchSpace, seed: int, aims: Sequence[str], during: str) -
             "how": POWER_LOSS,
             "down_ms": 0,
         }
-        if during == RECOVERY:
-            faults.append(_outage(POWER_LOSS, start_ms))
-        faults.append(
-            Fault(
-                start_ms=start_ms,
-                stop_ms=start_ms + phase_ms,
-                family="step",
-                shape=CRASH_AT,
-                target="all",
-                parameters=parameters,
-                when_ready=during == SERVICE,
-            )
+        aimed_power_loss = Fault(
+            start_ms=start_ms,
+            stop_ms=start_ms + phase_ms,
+            family="step",
+            shape=CRASH_AT,
+            target="all",
+            parameters=parameters,
+            when_ready=during == SERVICE,
         )
-    return _run(space, seed, faults, faults[-1].stop_ms + CALM_MS)
+        faults.append(aimed_power_loss)
+    return _run_with_faults(space, seed, faults, length_ms=faults[-1].stop_ms + CALM_MS)
 
 
 def _phase_ms(space: SearchSpace) -> int:
     """Return the time from one outage to the next. A cluster needs a part of it to serve again."""
-    return PHASE_MS + (recovery_ms(space.base) if space.base.nodes > 1 else 0)
+    if space.base.nodes > 1:
+        return PHASE_MS + recovery_ms(space.base)
+    return PHASE_MS
 
 
 def _outage(family: str, start_ms: int) -> Fault:
@@ -176,9 +195,10 @@ def _outage(family: str, start_ms: int) -> Fault:
     )
 
 
-def _run(space: SearchSpace, seed: int, faults: list[Fault], length_ms: int) -> RunSpec:
+def _run_with_faults(space: SearchSpace, seed: int, faults: list[Fault], length_ms: int) -> RunSpec:
     """Return a run with these faults, and with maintenance throughout if the system has any."""
-    spec = replace(plain_run(space, seed, length_ms / 1000), time_limit=length_ms / 1000, nemesis=[])
+    length_s = length_ms / 1000
+    spec = replace(plain_run(space, seed, length_s), time_limit=length_s, nemesis=[])
     if maintenance.NAME in space.faults:
         upkeep = Fault(
             start_ms=0,
@@ -189,53 +209,95 @@ def _run(space: SearchSpace, seed: int, faults: list[Fault], length_ms: int) -> 
             parameters=dict(MAINTENANCE),
         )
         faults = [upkeep, *faults]
-    checker = {"any_fault": True, **spec.options.get("checker", {})}
-    return natively(replace(spec, faults=faults, options={**spec.options, "checker": checker}))
+    checker_options = {"any_fault": True, **spec.options.get("checker", {})}
+    options = {**spec.options, "checker": checker_options}
+    return natively(replace(spec, faults=faults, options=options))
 
 
-def _one_for_each_target(suspects: dict[SyncStep, list[Pair]]) -> list[SyncStep]:
+def _sync_counts_of(run: RealRun) -> SyncCounts:
+    return counted(operations_of(run.directory))
+
+
+def _provable_suspects(pairs: Sequence[Pair]) -> dict[SyncStep, list[Pair]]:
+    """Return the steps that lack a sync so far and can still get enough pairs, each with the pairs that reach it."""
+    pairs_left = PAIRS_MAX - len(pairs)
+    return {
+        step: reaching_pairs
+        for step, reaching_pairs in missing_syncs(pairs).items()
+        if len(reaching_pairs) + pairs_left >= PAIRS
+    }
+
+
+def _worst_step_of_each_target(suspects: dict[SyncStep, list[Pair]]) -> list[SyncStep]:
     """Return the step of each target that has lost the most syncs."""
 
-    def lost(step: SyncStep) -> int:
+    def lost_syncs(step: SyncStep) -> int:
         return sum(base.synced[step] - change.synced[step] for base, change in suspects[step])
 
-    return list({step.target: step for step in sorted(suspects, key=lost)}.values())
+    worst_by_target = {}
+    for step in sorted(suspects, key=lost_syncs):  # A step that has lost more replaces the earlier ones.
+        worst_by_target[step.target] = step
+    return list(worst_by_target.values())
 
 
-def _aims(step: SyncStep, pairs: Sequence[Pair]) -> list[str]:
-    """Return the crash points just after a step. Before a repetition of a step is also after it."""
-    followers = sum((change.followers[step] for _, change in pairs), Counter[str]())
-    aims = [point for point, _ in followers.most_common(FOLLOWERS)] or [step.point]
-    if step.point.startswith("rename "):
-        aims = [step.point, *aims]
-    return [f"after {point}" if point.startswith("rename ") else point for point in aims]
+def _crash_points_after(step: SyncStep, pairs: Sequence[Pair]) -> list[str]:
+    """Return the crash points just after a step of the change.
+
+    If nothing follows the step, its own point serves, because a crash before its next occurrence is also after it.
+    """
+    followers: Counter[str] = Counter()
+    for _, change in pairs:
+        followers += change.followers[step]
+    crash_points = [point for point, _ in followers.most_common(FOLLOWERS)]
+    if not crash_points:
+        crash_points = [step.point]
+    if _is_rename(step.point):
+        crash_points.insert(0, step.point)
+    return [f"after {point}" if _is_rename(point) else point for point in crash_points]
 
 
-def _figures(step: SyncStep, pairs: Sequence[Pair]) -> Iterator[str]:
-    for version, runs in zip(("base", "change"), zip(*pairs, strict=True), strict=True):
-        reached, synced = sum(run.reached[step] for run in runs), sum(run.synced[step] for run in runs)
-        discarded = sum(run.discarded[step] for run in runs)
-        rest = f" It discarded {count(discarded, 'file')} without any sync." if discarded else ""
-        yield (
-            f"In {len(runs)} runs, the {version} reached the step {count(reached, 'time')}, "
-            f"and synced {count(synced, 'time')} after it.{rest}"
-        )
+def _is_rename(point: str) -> bool:
+    return point.startswith("rename ")
 
 
-def _compared(pairs: Sequence[Pair]) -> Finding:
-    steps = {step for base, _ in pairs for step in base.synced}
-    reached = {step for step in steps if any(change.reached[step] for _, change in pairs)}
-    outcome = f"No sync has vanished in {count(len(pairs), 'pair')} of runs."
-    if targets := sorted({f"`{step.target}`" for step in missing_syncs(pairs)}):
+def _effective_power_losses(run: RealRun) -> int:
+    """Return how often a run has cut the power at a crash point."""
+    if run.entry and "step" in run.entry.bite:
+        return run.entry.bite["step"].effective
+    return 0
+
+
+def _describe_counts(version: str, step: SyncStep, runs: Sequence[SyncCounts]) -> str:
+    """Say how often the runs of a version reached a step, and how often they synced after it."""
+    reached = sum(run.reached[step] for run in runs)
+    synced = sum(run.synced[step] for run in runs)
+    discarded = sum(run.discarded[step] for run in runs)
+    text = (
+        f"In {len(runs)} runs, the {version} reached the step {count(reached, 'time')}, "
+        f"and synced {count(synced, 'time')} after it."
+    )
+    if discarded:
+        text += f" It discarded {count(discarded, 'file')} without any sync."
+    return text
+
+
+def _note_without_proof(pairs: Sequence[Pair]) -> Finding:
+    """Say what was compared if no sync was shown to be missing."""
+    doubtful_targets = sorted({f"`{step.target}`" for step in missing_syncs(pairs)})
+    if doubtful_targets:
         outcome = (
-            f"The change seemed to omit a sync of {listing(targets, NAMES_MAX)}, "
+            f"The change seemed to omit a sync of {listing(doubtful_targets, NAMES_MAX)}, "
             f"but too few of {count(len(pairs), 'pair')} of runs reached that step to tell."
         )
-    text = (
-        f"{outcome} "
-        f"The base synced after {count(len(steps), 'step')}, and the change reached {len(reached)} of them."
+    else:
+        outcome = f"No sync has vanished in {count(len(pairs), 'pair')} of runs."
+    synced_steps = {step for base, _ in pairs for step in base.synced}
+    reached_steps = {step for step in synced_steps if any(change.reached[step] for _, change in pairs)}
+    extent = (
+        f"The base synced after {count(len(synced_steps), 'step')}, "
+        f"and the change reached {len(reached_steps)} of them."
     )
-    return Finding(text=text, level="note")
+    return Finding(text=f"{outcome} {extent}", level="note")
 
 
 def _not_compared(why: str) -> Finding:

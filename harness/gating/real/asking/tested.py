@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import groupby
-from operator import itemgetter
 from pathlib import Path
 
 from harness.campaigns.results.hunt_coverage import Tried
@@ -19,7 +17,8 @@ from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitat
 from harness.planning.upgrades import is_upgrade
 from splitbrain_io.english import count, listing
 
-FILES_MAX = 3
+NAMES_MAX = 3
+"""A sentence lists at most this many files, workloads or faults."""
 OTHER_CODE = MeasuringObstacle(
     "only Python functions outside Compose, and local programs in Go, C, C++ or Rust, are observed"
 )
@@ -29,79 +28,110 @@ NO_INSTRUCTIONS = MeasuringObstacle("the changed lines have no instructions of t
 def answer(
     subject: Subject, tried: Tried, runs: Sequence[RealRun], directory: Path, *, required: bool
 ) -> Answer:
-    """``directory`` has the ``runs``. If the changed lines are ``required``, one that never ran fails the change."""
-    if subject.marked_version and all(run.spec.version != subject.marked_version for run in runs):
-        found = Answer(summary="The gate ended before it measured which changed lines ran.", skipped=True)
+    """Say what the ``runs``, which are stored in ``directory``, have tested.
+
+    If the changed lines are ``required``, a line that never ran fails the change.
+    """
+    has_marked_run = any(run.spec.version == subject.marked_version for run in runs)
+    if subject.marked_version and not has_marked_run:
+        tested = Answer(summary="The gate ended before it measured which changed lines ran.", skipped=True)
     else:
-        found = _of_lines(subject, directory, required=required)
-    workloads = ", ".join(name for name, runs in tried.workloads.items() if runs) or "none"
-    effective = [name for name, faults in tried.shapes.items() if faults]
-    types = ", ".join(dict.fromkeys(name.partition(":")[0] for name in effective)) or "none"
-    variants = f"{len(effective)} of {len(tried.shapes)} variants"
-    found.brief = found.summary
-    found.summary += f" Workloads: {workloads}. Faults: {types} ({variants})."
-    found.limitations += having(tried.limitations, Effect.WEAK)
-    found.limitations += _untried(tried)
-    found.limitations += (one for one in tried.limitations if one.kind is Kind.INAPPLICABLE)
-    found.limitations += _unread(subject)
-    found.limitations += subject.evidence.limitations() if subject.evidence else ()
-    found.skipped = found.skipped and not found.weak  # the row must say why the pass is weak
-    return found
+        tested = _answer_about_lines(subject, directory, required=required)
+    tested.brief = tested.summary
+    tested.summary += f" {_describe_workloads_and_faults(tried)}"
+    tested.limitations += having(tried.limitations, Effect.WEAK)
+    tested.limitations += _untried_workloads_and_faults(tried)
+    tested.limitations += [
+        limitation for limitation in tried.limitations if limitation.kind is Kind.INAPPLICABLE
+    ]
+    tested.limitations += _unread_files(subject)
+    if subject.evidence:
+        tested.limitations += subject.evidence.limitations()
+    if tested.weak:  # The question's row must say why the pass is weak.
+        tested.skipped = False
+    return tested
 
 
-def _untried(tried: Tried) -> Iterator[Limitation]:
+def _describe_workloads_and_faults(tried: Tried) -> str:
+    workloads = [name for name, runs in tried.workloads.items() if runs]
+    effective_variants = [name for name, faults in tried.shapes.items() if faults]
+    fault_types = dict.fromkeys(variant.partition(":")[0] for variant in effective_variants)
+    workloads_text = ", ".join(workloads) or "none"
+    types_text = ", ".join(fault_types) or "none"
+    variants_text = f"{len(effective_variants)} of {len(tried.shapes)} variants"
+    return f"Workloads: {workloads_text}. Faults: {types_text} ({variants_text})."
+
+
+def _untried_workloads_and_faults(tried: Tried) -> Iterator[Limitation]:
     """Yield one warning for the workloads and faults that no run had. Upgrades have their own question."""
-    unreached = [one for one in tried.limitations if one.kind is Kind.UNREACHED]
-    unreached = [one for one in unreached if not any(map(is_upgrade, one.names))]
-    if unreached:
-        names = list(dict.fromkeys(name for one in unreached for name in one.names or [one.subject]))
-        yield Limitation(
-            Kind.UNTRIED,
-            f"not fully tested: {listing(names, FILES_MAX)}",
-            f"If the change concerns these, {MORE_TIME}",
-            names=tuple(names),
-            details=tuple(one.text for one in unreached),
-        )
-
-
-def _unread(subject: Subject) -> Iterator[Limitation]:
-    evidence = subject.evidence
-    if evidence is None or not (unread := evidence.unread()):
+    unreached = []
+    names: list[str] = []
+    for limitation in tried.limitations:
+        is_about_upgrade = any(is_upgrade(name) for name in limitation.names)
+        if limitation.kind is Kind.UNREACHED and not is_about_upgrade:
+            unreached.append(limitation)
+            names += limitation.names or [limitation.subject]
+    if not unreached:
         return
-    lack = f"no build, node or client was seen to read {listing(unread, FILES_MAX)}"
+    distinct_names = list(dict.fromkeys(names))
+    yield Limitation(
+        Kind.UNTRIED,
+        f"not fully tested: {listing(distinct_names, NAMES_MAX)}",
+        f"If the change concerns these, {MORE_TIME}",
+        names=tuple(distinct_names),
+        details=tuple(limitation.text for limitation in unreached),
+    )
+
+
+def _unread_files(subject: Subject) -> Iterator[Limitation]:
+    """Yield one warning for the changed files that nothing was seen to read."""
+    evidence = subject.evidence
+    if evidence is None:
+        return
+    unread = evidence.unread()
+    if not unread:
+        return
+    lack = f"no build, node or client was seen to read {listing(unread, NAMES_MAX)}"
     if not evidence.is_traced and subject.spec.has_local_processes:
         lack += ", and observing the nodes' modules needs seccomp and Linux 5.19"
     yield Limitation(Kind.NOT_EXERCISED, lack, "review that by hand", names=tuple(unread))
 
 
-def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
+def _answer_about_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
     """Say which changed lines ran, which never ran, and which were not measured."""
-    marks, compiled = subject.marks, subject.watch.observed()
-    executed = marks.executed(directory)
-    is_measured = bool(marks.sources or compiled.ran or compiled.never_ran)
-    found = Answer(
-        summary="" if is_measured else "Which changed lines ran was not measured.", skipped=not is_measured
-    )
+    marks = subject.marks
+    compiled = subject.watch.observed()
+    executed_in_python = marks.executed(directory)
+    has_compiled_lines = bool(compiled.ran or compiled.never_ran)
+    if not (marks.sources or has_compiled_lines):
+        answer = Answer(summary="Which changed lines ran was not measured.", skipped=True)
+        _add_obstacle(answer, _main_obstacle(compiled), required=required)
+        return answer
+
     if marks.sources:
-        found = untested.answer(marks.edits, executed, required=required, run="run")
-    if compiled.ran or compiled.never_ran:
+        answer = untested.answer(marks.edits, executed_in_python, required=required, run="run")
+    else:
+        answer = Answer(summary="")
+    if has_compiled_lines:
         assert subject.evidence is not None
-        _add_compiled(found, compiled, subject.evidence.root, required=required)
-    if is_measured and not (executed or compiled.ran):
+        _add_compiled_lines(answer, compiled, subject.evidence.root, required=required)
+    if not (executed_in_python or compiled.ran):
         lack = "no node was seen to execute a changed statement"
         remedy = "review the change by hand, or test it with a workload"
-        found.limitations.append(Limitation(Kind.NOT_EXERCISED, lack, remedy))
-    if is_measured and subject.unmeasured:
-        found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
-    if compiled.obstacles or not is_measured:
-        why = next(iter(compiled.obstacles), NO_INSTRUCTIONS if compiled.unmeasured else OTHER_CODE)
-        _add_obstacle(found, why, required=required)
-    return found
+        answer.limitations.append(Limitation(Kind.NOT_EXERCISED, lack, remedy))
+    if subject.unmeasured:
+        answer.summary += f" That was not measured in {listing(list(subject.unmeasured), NAMES_MAX)}."
+    if compiled.obstacles:
+        _add_obstacle(answer, _main_obstacle(compiled), required=required)
+    return answer
 
 
-def _add_compiled(answer: Answer, compiled: Observed, root: Path, *, required: bool) -> None:
-    for name, lines in groupby(sorted(compiled.never_ran), itemgetter(0)):
-        places = [SourceRange(str(root / name), line, line) for _, line in lines]
+def _add_compiled_lines(answer: Answer, compiled: Observed, root: Path, *, required: bool) -> None:
+    """Add a finding for each file with compiled lines that never ran, and add the counts to the summary."""
+    places_by_file: dict[str, list[SourceRange]] = {}
+    for name, line in sorted(compiled.never_ran):
+        places_by_file.setdefault(name, []).append(SourceRange(str(root / name), line, line))
+    for name, places in places_by_file.items():
         answer.findings.append(untested.never_ran(places, name, "run", required=required))
     measured = count(len(compiled.ran) + len(compiled.never_ran), "changed line")
     others = f"; {len(compiled.unmeasured)} more could not be measured" if compiled.unmeasured else ""
@@ -109,10 +139,18 @@ def _add_compiled(answer: Answer, compiled: Observed, root: Path, *, required: b
     answer.summary = f"{answer.summary} {executed}".lstrip()
 
 
+def _main_obstacle(compiled: Observed) -> MeasuringObstacle:
+    """Return why some changed lines were not measured. Of several reasons, this is the first."""
+    if compiled.obstacles:
+        return next(iter(compiled.obstacles))
+    return NO_INSTRUCTIONS if compiled.unmeasured else OTHER_CODE
+
+
 def _add_obstacle(answer: Answer, obstacle: MeasuringObstacle, *, required: bool) -> None:
-    note = Limitation(Kind.LINES_UNMEASURED, obstacle.reason, obstacle.remedy)
-    answer.limitations.append(note)
-    answer.summary += f" {sentence(note.text)}"
+    """Say why changed lines were not measured. If they are ``required``, that leaves the change undecided."""
+    limitation = Limitation(Kind.LINES_UNMEASURED, obstacle.reason, obstacle.remedy)
+    answer.limitations.append(limitation)
+    answer.summary += f" {sentence(limitation.text)}"
     if required:
         lack = f"the gate cannot tell whether the changed lines ran, because {obstacle.reason}"
         remedy = obstacle.remedy or f"run it without {REQUIRE_TESTED}, and review the change by hand"
@@ -128,7 +166,6 @@ def of_edited_tests(evidence: Evidence) -> Answer:
     for name in evidence.of_test():
         how = "both versions use its new content" if name in shared else "the base ran with its own"
         text = f"This file of the test is new or has changed, and {how}."
-        answer.findings.append(
-            Finding(text=text, level="warning", places=[SourceRange(str(evidence.root / name), 1, 1)])
-        )
+        first_line = SourceRange(str(evidence.root / name), 1, 1)
+        answer.findings.append(Finding(text=text, level="warning", places=[first_line]))
     return answer

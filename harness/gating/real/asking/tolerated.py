@@ -1,4 +1,4 @@
-"""Chooses which of the things that real runs tolerated a reviewer must read. The report has them all."""
+"""Chooses the tolerated events of real runs that a reviewer must read about. The report lists all of them."""
 
 from __future__ import annotations
 
@@ -11,36 +11,53 @@ from harness.gating.real.executing.runs import RealRun
 from splitbrain_io.english import count
 
 WEAKENING = (CRASH, "dropped-output")
-"""A crash that no fault explains may be a defect, and a dropped line may have been a wrong reply."""
+"""These events weaken a verdict. A crash without a fault may be a defect, and a dropped line a wrong reply."""
 LEVEL = 0.11
-"""the level of Fisher's test, which three runs against none reach"""
+"""Fisher's test has this significance level, which three runs against none reach."""
 
 
 def notable(of_change: Sequence[RealRun], pairs: Sequence[tuple[RealRun, RealRun]]) -> Iterator[str]:
-    """Yield a line for each thing that weakens the verdict, or that the change had more often than the base.
+    """Yield a line for each kind of event that weakens the verdict, or that the change had more often than the base.
 
     Only ``pairs`` of the base and the change with the same schedule can be compared.
     """
-    examples = {one.type: one for run in reversed(of_change) for one in _tolerated(run)}
-    for kind, example in examples.items():
-        base, change = (_runs_with(kind, (pair[side] for pair in pairs)) for side in (0, 1))
-        what = f"tolerated: {example.what}" + (f" ({example.example})" if example.example else "")
-        if change > base and fisher(base, change, (len(pairs), len(pairs))) <= LEVEL:
-            yield f"{what}, in {change} of {count(len(pairs), 'run')} of the change and in {base} of the base"
+    examples = {}
+    for run in reversed(of_change):  # An earlier run's example replaces that of a later run.
+        for event in _tolerated_events(run):
+            examples[event.type] = event
+    for kind, event in examples.items():
+        in_base = _count_runs_with(kind, (base for base, _ in pairs))
+        in_change = _count_runs_with(kind, (change for _, change in pairs))
+        what = f"tolerated: {event.what}"
+        if event.example:
+            what += f" ({event.example})"
+        is_more_frequent = (
+            in_change > in_base and fisher(in_base, in_change, (len(pairs), len(pairs))) <= LEVEL
+        )
+        if is_more_frequent:
+            runs = count(len(pairs), "run")
+            yield f"{what}, in {in_change} of {runs} of the change and in {in_base} of the base"
         elif kind in WEAKENING:
-            yield f"{what}, in {count(_runs_with(kind, of_change), 'run')}"
+            runs = count(_count_runs_with(kind, of_change), "run")
+            yield f"{what}, in {runs}"
 
 
 def paired(runs: Iterable[RealRun]) -> list[tuple[RealRun, RealRun]]:
     """Pair the valid runs of the base and of the change that ran side by side, by names such as ``004-base-2``."""
-    named = {run.directory.name: run for run in runs if run.entry and run.is_valid}
-    twins = ((run, name.replace("-base", "-change")) for name, run in named.items() if "-base" in name)
-    return [(run, named[twin]) for run, twin in twins if twin in named]
+    valid_runs = {run.directory.name: run for run in runs if run.entry and run.is_valid}
+    pairs = []
+    for name, run in valid_runs.items():
+        twin_name = name.replace("-base", "-change")
+        if "-base" in name and twin_name in valid_runs:
+            pairs.append((run, valid_runs[twin_name]))
+    return pairs
 
 
-def _tolerated(run: RealRun) -> list[Tolerated]:
-    return [one for some in run.entry.scope.tolerated.values() for one in some] if run.entry else []
+def _tolerated_events(run: RealRun) -> list[Tolerated]:
+    if not run.entry:
+        return []
+    return [event for events in run.entry.scope.tolerated.values() for event in events]
 
 
-def _runs_with(kind: str, runs: Iterable[RealRun]) -> int:
-    return sum(any(one.type == kind for one in _tolerated(run)) for run in runs)
+def _count_runs_with(kind: str, runs: Iterable[RealRun]) -> int:
+    return sum(1 for run in runs if any(event.type == kind for event in _tolerated_events(run)))

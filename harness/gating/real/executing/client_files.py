@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from types import FrameType
 from typing import Any, TypeVar
 
 from harness.vm import inputs
@@ -16,18 +17,25 @@ from splitbrain_loader.names import ROOT
 T = TypeVar("T")
 HARNESS = str(ROOT / "harness") + os.sep
 LIBRARIES = sys.stdlib_module_names | {"splitbrain_io"}
-"""open files on behalf of their callers"""
+"""These packages open files on behalf of their callers."""
 
 
 def observed(search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
-    """Return a run's result, and the files that this worker has read. It imports from a ``search_path`` first."""
-    sys.path[:] = dict.fromkeys((*search_path, *sys.path))
+    """Return a run's result, and the files that this worker has read. It imports from the ``search_path`` first."""
+    sys.path[:] = list(dict.fromkeys((*search_path, *sys.path)))  # No directory is listed twice.
     inputs.search_path[:] = search_path
-    opened = _opened()
+    opened_files = _record_opened_files()
     result = execute()
-    modules = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
-    files = {*opened, *(file for file in modules if isinstance(file, str))}
-    return result, frozenset(map(_resolved, files))
+    files = {*opened_files, *_files_of_imported_modules()}
+    return result, frozenset(_resolved(file) for file in files)
+
+
+def _files_of_imported_modules() -> Iterator[str]:
+    for module in list(sys.modules.values()):
+        attributes = getattr(module, "__dict__", {})
+        file = attributes.get("__file__")
+        if isinstance(file, str):
+            yield file
 
 
 @cache
@@ -36,22 +44,30 @@ def _resolved(file: str) -> Path:
 
 
 @cache
-def _opened() -> set[str]:
-    """Return the set to which this process adds each file that it opens from now on."""
-    found: set[str] = set()
+def _record_opened_files() -> set[str]:
+    """Return the set to which this process adds each file that it opens from now on.
 
-    def hear(event: str, arguments: tuple[Any, ...]) -> None:
-        if event == "open" and not _is_ours():
-            with suppress(TypeError):  # a descriptor
-                found.add(os.fsdecode(arguments[0]))
+    An audit hook cannot be removed, so the cache lets all runs of a process share one hook and its set.
+    """
+    opened_files: set[str] = set()
 
-    sys.addaudithook(hear)
-    return found
+    def audit_hook(event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "open" and not _is_opened_by_harness():
+            with suppress(TypeError):  # The argument is a file descriptor.
+                opened_files.add(os.fsdecode(arguments[0]))
+
+    sys.addaudithook(audit_hook)
+    return opened_files
 
 
-def _is_ours() -> bool:
+def _is_opened_by_harness() -> bool:
     """Return whether the nearest caller outside the ``LIBRARIES`` is the harness, which only records files."""
-    frame = sys._getframe(2)  # noqa: SLF001
-    while frame.f_back and frame.f_globals.get("__name__", "").partition(".")[0] in LIBRARIES:
+    frame = sys._getframe(2)  # noqa: SLF001 (this skips the frames of this function and of the audit hook)
+    while frame.f_back and _top_package(frame) in LIBRARIES:
         frame = frame.f_back
     return frame.f_code.co_filename.startswith(HARNESS)
+
+
+def _top_package(frame: FrameType) -> str:
+    module_name: str = frame.f_globals.get("__name__", "")
+    return module_name.partition(".")[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -26,10 +27,11 @@ def repeated_lines(directory: Path, results: Sequence[Result]) -> frozenset[str]
     ]
     if not outages:
         return frozenset()
-    outage = min(outages, key=lambda facts: facts.since_ns or 0)
-    since_ns = max(outage.since_ns or 0, outage.healthy_since_ns or 0)
-    times: Counter[tuple[str, str]] = Counter()
+    first_outage = min(outages, key=lambda facts: facts.since_ns or 0)
+    since_ns = max(first_outage.since_ns or 0, first_outage.healthy_since_ns or 0)
+    until_ns = first_outage.until_ns or math.inf
+    times_logged: Counter[tuple[str, str]] = Counter()
     for line in logs.lines(directory, around=since_ns):
-        if line.time is not None and since_ns <= line.time <= (outage.until_ns or line.time):
-            times[line.node, line.template] += 1
-    return frozenset(template for (_, template), count in times.items() if count >= TIMES_MIN)
+        if line.time is not None and since_ns <= line.time <= until_ns:
+            times_logged[line.node, line.template] += 1
+    return frozenset(template for (_node, template), times in times_logged.items() if times >= TIMES_MIN)

@@ -17,9 +17,12 @@ from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from nemeses.fault import Fault
 
-MINUTES, STACK_MINUTES = 10.0, 30.0
+MINUTES = 10.0
+"""This is the default budget for a real system."""
+STACK_MINUTES = 30.0
+"""This is the default budget for a Compose stack."""
 HUNT_SHARE = 0.5
-"""the least share of the budget in which the hunt has clusters"""
+"""The hunt has clusters during at least this share of the budget."""
 
 
 @dataclass(frozen=True)
@@ -27,7 +30,7 @@ class Choices:
     """What the user has fixed for the runs on real clusters."""
 
     stated: frozenset[str] = frozenset()
-    """fields of ``RunSpec``"""
+    """The user has set these fields of ``RunSpec``."""
     workloads: Sequence[str] = ()
     nemesis: Sequence[str] = ()
     clusters: int | None = None
@@ -38,48 +41,50 @@ class Choices:
 
 @dataclass
 class Subject:
-    """``spec`` runs the new version, and ``base`` is the old one as a value for ``upgrade_from``.
-
-    ``base`` is None if both versions have the same image, or the same services.
-    """
+    """The two versions of a real system, and the means to observe what their runs use."""
 
     spec: RunSpec
+    """This runs the new version."""
     base: str | None
+    """This is the old version as a value for ``upgrade_from``, or None if the images or services are the same."""
     choices: Choices = field(default_factory=Choices)
     marks: Marks = field(default_factory=Marks)
+    """These marks show which changed lines of Python the nodes execute."""
     marked_version: str | None = None
-    """the new version with the ``marks``, if there are any"""
+    """This is the new version with the ``marks``, if there are any."""
     unmeasured: Sequence[str] = ()
-    """the changed files in which executed lines are not measured"""
+    """The gate cannot measure which lines of these changed files are executed."""
     watch: LineBreakpoints = field(default_factory=LineBreakpoints)
-    """observes the changed lines of compiled programs"""
+    """These breakpoints show which changed lines of compiled programs the nodes execute."""
     is_runtime: bool = False
-    """whether the change is to Splitbrain's own host for protocols"""
+    """This is true if the change is to Splitbrain's own host for protocols."""
     evidence: Evidence | None = None
-    """None unless both versions come from the repository"""
+    """This collects the files that each version has used. It is None unless both come from the repository."""
     shared: Sequence[str] = ()
-    """what differs between two versions of a stack, although the base's runs take it from the working tree"""
+    """These parts of a stack differ between the versions, but the base's runs take them from the working tree."""
     base_client: str = ""
-    """the base's own client file, if the change edits something that the client uses"""
+    """This is the base's own client file, if the change edits something that the client uses."""
     builds: Sequence[tuple[Order, Build]] = ()
-    """how other machines can make its versions; empty for a stack"""
+    """With these orders, other machines can repeat the builds of the versions. A stack has none."""
 
     @property
     def floor(self) -> MinimumWork:
-        usual = STACK_MINUTES if is_stack(self.spec) else MINUTES
-        minutes = self.choices.minutes or usual
-        fault_runs = self.choices.min_fault_runs
+        """The budget, and the work that a pass needs."""
+        default_minutes = STACK_MINUTES if is_stack(self.spec) else MINUTES
+        minutes = self.choices.minutes or default_minutes
+        chosen_fault_runs = self.choices.min_fault_runs
         return MinimumWork(
             runs=self.choices.min_runs or 0,
-            fault_runs=FAULT_RUNS if fault_runs is None else fault_runs,
+            fault_runs=FAULT_RUNS if chosen_fault_runs is None else chosen_fault_runs,
             budget_s=60 * minutes,
             requires_runs=True,
-            requires_fault_runs=fault_runs is not None or minutes >= usual,
+            requires_fault_runs=chosen_fault_runs is not None or minutes >= default_minutes,
             hunt_share=HUNT_SHARE,
         )
 
     @property
     def seconds(self) -> float:
+        """The budget in seconds."""
         return self.floor.budget_s
 
     def marked(self, run: RunSpec) -> RunSpec:
@@ -87,16 +92,18 @@ class Subject:
         return self.watch.added_to(replace(run, version=self.marked_version or self.spec.version))
 
     def unmarked(self, run: RunSpec) -> RunSpec:
+        """Return a run with the new version as it was built, without marks or breakpoints."""
         return self.watch.removed_from(replace(run, version=self.spec.version))
 
     def on_change(self, run: RunSpec) -> RunSpec:
         """Return a run for the new version alone. Its nodes restart where they would have changed their version."""
-        return replace(self.unmarked(run), upgrade_from=None, faults=list(map(_without_upgrade, run.faults)))
+        faults = [_restart_if_upgrade(fault) for fault in run.faults]
+        return replace(self.unmarked(run), upgrade_from=None, faults=faults)
 
     def on_base(self, run: RunSpec) -> RunSpec:
-        """Return that run for the base alone: its nodes start on the old version, and stay on it."""
+        """Return a run for the base alone. Its nodes start on the old version, and stay on it."""
         return replace(self.on_change(run), upgrade_from=self.base, system=self.base_client or run.system)
 
 
-def _without_upgrade(fault: Fault) -> Fault:
+def _restart_if_upgrade(fault: Fault) -> Fault:
     return replace(fault, family="restart", shape="explicit") if is_upgrade(fault.family) else fault

@@ -6,7 +6,6 @@ import shutil
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace as with_fields
-from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -39,8 +38,9 @@ from harness.storage.provenance import own_files, program_files
 from nemeses.types.upgrade import NEW, OLD
 
 COMPILED = (".c", ".h", ".cc", ".cpp", ".cxx", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
-"""files that affect a node only through what a build makes of them"""
+"""Files with these suffixes affect a node only through what a build makes of them."""
 RUNTIME = "runtime"
+"""A change to Splitbrain's own host for protocols is tested under this name."""
 
 
 class TwoVersions:
@@ -51,116 +51,150 @@ class TwoVersions:
         self._commit = commit
         self._files = files
         self._note = note
-        self._old, self._new = files.old, files.new
-        self._builds: list[tuple[Order, Build]] = []
-        """those of the latest subject"""
+        self._latest_builds: list[tuple[Order, Build]] = []
+        """These builds were made for the latest subject."""
         self.all_builds: list[tuple[Order, Build]] = []
+        """These builds were made for all subjects so far."""
 
     def subject(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
-        """Build both versions of a system. Raises UsageError."""
+        """Build both versions of a system with the shell ``command``, if there is one. Raises UsageError."""
         if versions.is_stack(spec):
-            return self._stack(spec, command, choices)
+            return self._stack_subject(spec, command, choices)
         if command is None:
             self._check_that_no_build_is_needed(spec)
-        of_base, builder = self._builders(command, makes_image=spec.traits.has_containers)
-        lent = self._lent(spec)
-        self._builds = []
-        old = self._build(of_base, "the base", self._old | lent)
-        new = self._build(builder, "the change", self._new)
-        own = self._names(_named_tests(spec))
-        code = [name for name in self._files.changed if name not in own and not UNIT_TEST.search(name)]
-        marks = Marks([edit for name in code for edit in self._edits(name) or ()])
-        marked = self._marked(builder, marks)
-        compiled = self._compiled_lines(code)
-        borrowed = [name for name, file in lent.items() if file == self._new[name]]
-        builds = {OLD: [old], NEW: [new, marked] if marked else [new]}
-        is_same_image = bool(old.image) and id_of_image(old.image) == id_of_image(new.image)
+        base_builder, change_builder = self._builders(command, makes_image=spec.traits.has_containers)
+        lent_files = self._files_lent_to_base(spec)
+        self._latest_builds = []
+        old_build = self._build(base_builder, "the base", self._files.old | lent_files)
+        new_build = self._build(change_builder, "the change", self._files.new)
+
+        test_files = self._names_in_repository(_named_test_files(spec))
+        changed_code = [
+            name for name in self._files.changed if name not in test_files and not UNIT_TEST.search(name)
+        ]
+        python_edits = self._python_edits(changed_code)
+        marks = Marks([edit for edits_of_file in python_edits.values() for edit in edits_of_file])
+        marked_build = self._build_with_marks(change_builder, marks)
+        compiled_lines = self._compiled_lines(changed_code)
+        unmeasured = [
+            name for name in changed_code if name not in python_edits and name not in compiled_lines
+        ]
+
+        has_same_images = bool(old_build.image) and id_of_image(old_build.image) == id_of_image(
+            new_build.image
+        )
+        evidence = Evidence(
+            root=self._change.root,
+            files=self._files,
+            builds={OLD: [old_build], NEW: [new_build, marked_build] if marked_build else [new_build]},
+            command=command,
+            borrowed=[name for name, file in lent_files.items() if file == self._files.new[name]],
+            tests=test_files,
+            has_containers=change_builder.makes_image,
+            has_same_images=has_same_images,
+        )
         return Subject(
-            replace(spec, version=new.version),
-            None if is_same_image else old.version,
-            choices,
-            marks,
-            marked.version if marked else None,
-            unmeasured=[name for name in code if self._edits(name) is None and name not in compiled],
-            watch=LineBreakpoints(compiled, marked or new),
-            evidence=Evidence(
-                self._change.root,
-                self._files,
-                builds,
-                command,
-                borrowed,
-                own,
-                builder.makes_image,
-                is_same_image,
-            ),
-            builds=self._builds,
+            spec=replace(spec, version=new_build.version),
+            base=None if has_same_images else old_build.version,
+            choices=choices,
+            marks=marks,
+            marked_version=marked_build.version if marked_build else None,
+            unmeasured=unmeasured,
+            watch=LineBreakpoints(compiled_lines, marked_build or new_build),
+            evidence=evidence,
+            builds=self._latest_builds,
         )
 
     def runtime(self, spec: RunSpec, choices: Choices) -> Subject:
         """Return a built-in protocol as real nodes. Both versions are copies, so neither has compiled modules."""
         builder = Builder(self._change.root, None, self._note)
         marks = Marks(self._change.edits(self._change.files_of(HOST)))
-        self._builds = []
-        new = self._build(builder, "the change", self._new)
-        real = replace(spec, name=RUNTIME, env="process", transport="tcp", version=new.version)
-        marked = self._marked(builder, marks)
+        self._latest_builds = []
+        new_build = self._build(builder, "the change", self._files.new)
+        real_spec = replace(spec, name=RUNTIME, env="process", transport="tcp", version=new_build.version)
+        marked_build = self._build_with_marks(builder, marks)
         return Subject(
-            real,
-            self._commit,
-            choices,
-            marks,
-            marked.version if marked else None,
+            spec=real_spec,
+            base=self._commit,
+            choices=choices,
+            marks=marks,
+            marked_version=marked_build.version if marked_build else None,
             is_runtime=True,
-            builds=self._builds,
+            builds=self._latest_builds,
         )
 
-    def _build(
-        self, builder: Builder, name: str, sources: Sources, edited: Mapping[str, bytes] = {}
-    ) -> Build:
-        build = builder.build(name, sources, edited)
-        self._builds.append((Order(with_fields(builder, note=print), name, sources, edited), build))
-        self.all_builds.append(self._builds[-1])
-        return build
+    def _stack_subject(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
+        """Return the two versions of a Compose stack.
 
-    def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
-        """Return the builders of the base and of the change."""
-        builder = partial(Builder, self._change.root, command, self._note, makes_image)
-        return builder(), builder(frozenset(self._files.changed))
-
-    def _stack(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject:
-        """Compose builds its images itself, so the versions are copied only for a command that must run first."""
-        base, built = self._commit, Build(self._change.root)
-        names = self._names([spec.system])
+        Compose builds its images itself, so the versions are copied only for a ``command`` that must run first.
+        """
+        root = self._change.root
+        names = self._names_in_repository([spec.system])
         if not names:
-            raise UsageError(f"gate: --system: {spec.system} is no source file of {self._change.root}")
-        if command is not None:
-            of_base, builder = self._builders(command)
-            self._builds = []
-            old = Path(self._build(of_base, "the base", self._old).version, names[0])
-            built = self._build(builder, "the change", self._new)
-            if not built.products and command != NO_BUILD:
-                raise UsageError(
-                    f"gate: --build: {command!r} made no file in {built.version}; expected its results there"
-                )
-            new = Path(built.version, names[0])
-            if (variables := Path(spec.system).absolute().with_name(".env")).is_file():
-                with suppress(FileExistsError):
-                    new.with_name(".env").symlink_to(variables)
-            base, spec = str(old.parent), replace(spec, system=str(new))
+            raise UsageError(f"gate: --system: {spec.system} is no source file of {root}")
+        compose_name = names[0]
+        if command is None:
+            base = self._commit
+            new_build = Build(root)
+        else:
+            old_build, new_build = self._build_stack(command)
+            old_compose_file = Path(old_build.version, compose_name)
+            new_compose_file = Path(new_build.version, compose_name)
+            _link_variables(Path(spec.system), new_compose_file)
+            base = str(old_compose_file.parent)
+            spec = replace(spec, system=str(new_compose_file))
+
         subject = with_ready_base(spec, base, choices)
         project, _, _ = sources(spec)
         assert project is not None
-        stack = stack_files(project, self._files, built)
+        stack = stack_files(project, self._files, new_build)
         subject.evidence = Evidence(
-            self._change.root,
-            self._files,
-            {OLD: [Build(self._change.tree, read=built.read)], NEW: []},
-            command,
-            has_containers=stack.uses_repository or bool(built.read),
+            root=root,
+            files=self._files,
+            builds={OLD: [Build(self._change.tree, read=new_build.read)], NEW: []},
+            command=command,
+            has_containers=stack.uses_repository or bool(new_build.read),
             has_same_images=subject.base is None,
             stack=stack,
         )
         return subject
+
+    def _build_stack(self, command: str) -> tuple[Build, Build]:
+        """Run the command in a copy of the base and in one of the change. Raises UsageError if it makes no file."""
+        base_builder, change_builder = self._builders(command)
+        self._latest_builds = []
+        old_build = self._build(base_builder, "the base", self._files.old)
+        new_build = self._build(change_builder, "the change", self._files.new)
+        if not new_build.products and command != NO_BUILD:
+            raise UsageError(
+                f"gate: --build: {command!r} made no file in {new_build.version}; expected its results there"
+            )
+        return old_build, new_build
+
+    def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
+        """Return the builders of the base and of the change."""
+        base_builder = Builder(self._change.root, command, self._note, makes_image)
+        change_builder = with_fields(base_builder, changed=frozenset(self._files.changed))
+        return base_builder, change_builder
+
+    def _build(
+        self, builder: Builder, name: str, sources: Sources, edited: Mapping[str, bytes] = {}
+    ) -> Build:
+        """Build a version, and keep the order with which another machine can repeat that."""
+        build = builder.build(name, sources, edited)
+        portable_builder = with_fields(builder, note=print)
+        order = Order(portable_builder, name, sources, edited)
+        self._latest_builds.append((order, build))
+        self.all_builds.append((order, build))
+        return build
+
+    def _build_with_marks(self, builder: Builder, marks: Marks) -> Build | None:
+        """Build the change with marks on its changed lines. Return None if no line has a mark."""
+        root = self._change.root
+        edited = {Path(file).relative_to(root).as_posix(): text for file, text in marks.sources.items()}
+        if not edited:
+            return None
+        return self._build(builder, "the change with marked lines", self._files.new, edited)
 
     def _check_that_no_build_is_needed(self, spec: RunSpec) -> None:
         if spec.traits.has_containers:
@@ -173,76 +207,94 @@ class TwoVersions:
                     f"gate: --build: expected a command that compiles the changed {name}, or `{NO_BUILD}` for none"
                 )
 
-    def _lent(self, spec: RunSpec) -> dict[str, Path]:
+    def _files_lent_to_base(self, spec: RunSpec) -> dict[str, Path]:
         """Return the files of a new test, which the base gets from the working tree.
 
         For a module that the change has renamed, the base gets its own under the new name.
         """
-        of_test = self._names([*own_files(spec), *program_files(spec), *spec.args])
-        return {name: self._before_renaming(name) for name in of_test if name not in self._old}
+        test_files = self._names_in_repository([*own_files(spec), *program_files(spec), *spec.args])
+        return {name: self._file_before_renaming(name) for name in test_files if name not in self._files.old}
 
-    def _before_renaming(self, name: str) -> Path:
-        file = self._new[name]
+    def _file_before_renaming(self, name: str) -> Path:
+        """Return the base's file if the change has renamed it to ``name``, and otherwise the working tree's."""
+        file = self._files.new[name]
         former = versions.former_file(self._change.root, self._change.tree, file)
         return former if former.is_file() else file
 
-    def _marked(self, builder: Builder, marks: Marks) -> Build | None:
-        root = self._change.root
-        edited = {Path(file).relative_to(root).as_posix(): text for file, text in marks.sources.items()}
-        return self._build(builder, "the change with marked lines", self._new, edited) if edited else None
-
-    def _names(self, files: Iterable[str]) -> list[str]:
-        """Return the paths in the repository of those of these files that belong to it."""
+    def _names_in_repository(self, files: Iterable[str]) -> list[str]:
+        """Return the names of those of these files that belong to the repository."""
         paths = {Path(file).resolve() for file in files}
-        return [name for name, path in self._new.items() if path in paths]
+        return [name for name, path in self._files.new.items() if path in paths]
 
     def _compiled_lines(self, names: Iterable[str]) -> dict[str, list[int]]:
         """Return the changed lines of those files whose language has line tables."""
-        found = {}
+        lines_by_file = {}
         for name in names:
             file = self._change.root / name
-            if (language := language_of(name)) and file.is_file():
-                found[name] = changed_lines(language, self._change.before(file), file.read_bytes())
-        return found
+            language = language_of(name)
+            if language and file.is_file():
+                lines_by_file[name] = changed_lines(language, self._change.before(file), file.read_bytes())
+        return lines_by_file
 
-    def _edits(self, name: str) -> list[Edit] | None:
-        """Return the edits to a Python file; None for any other."""
-        file = self._change.root / name
-        with suppress(SyntaxError, ValueError, OSError):
+    def _python_edits(self, names: Iterable[str]) -> dict[str, list[Edit]]:
+        """Return the edits of those files that are Python, and that can be read and parsed."""
+        edits_by_file = {}
+        for name in names:
             if name.endswith(".py"):
-                return edits(str(file), self._change.before(file), file.read_bytes())
-        return None
+                file = self._change.root / name
+                with suppress(SyntaxError, ValueError, OSError):
+                    edits_by_file[name] = edits(str(file), self._change.before(file), file.read_bytes())
+        return edits_by_file
 
 
 def with_ready_base(spec: RunSpec, base: str, choices: Choices) -> Subject:
-    """Compare what a run would use anyway with a directory, an image or a stack's commit. Raises UsageError."""
+    """Return a subject that needs no build. Raises UsageError.
+
+    The ``base`` is a directory, an image or a stack's commit. The new version is what a run would use anyway.
+    """
     project, _, _ = sources(spec)
     if project is not None:
         upgrade = compose_upgrades.differences(project, base)
         return Subject(spec, base if upgrade.changes else None, choices, shared=upgrade.shared)
     if not spec.traits.has_containers:
-        _check_that_it_is_another(Path(base), node_programs(spec))
+        _check_that_base_is_another_version(Path(base), node_programs(spec))
         return Subject(spec, base, choices)
     image = IMAGE.of(spec) or declared_image(spec)
     if image == base:
         raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
     if image and not id_of_image(image):
         raise UsageError(f"gate: the image under test, {image}, is missing; build or pull it")
-    return Subject(spec, None if image and id_of_image(image) == id_of_image(base) else base, choices)
+    if image and id_of_image(image) == id_of_image(base):
+        return Subject(spec, None, choices)
+    return Subject(spec, base, choices)
 
 
-def _check_that_it_is_another(base: Path, programs: Iterable[str]) -> None:
-    """Raise UsageError if a directory has the very ``programs`` and files that are under test."""
-    tested = {Path(program).name: shutil.which(program) or program for program in programs}
-    files = files_below(base).items()
-    pairs = [(old.resolve(), Path(tested.get(old.name, name)).resolve()) for name, old in files]
-    comparable = [(old, new) for old, new in pairs if old.is_file() and new.is_file()]
-    if base == Path.cwd() or (comparable and all(old == new for old, new in comparable)):
+def _check_that_base_is_another_version(base: Path, programs: Iterable[str]) -> None:
+    """Raise UsageError if the directory ``base`` has the very ``programs`` and files that are under test."""
+    tested_programs = {Path(program).name: shutil.which(program) or program for program in programs}
+    comparable_files = []
+    for name, file in files_below(base).items():
+        # The counterpart of a file is the program with its name, or else the same path in the current directory.
+        old = file.resolve()
+        new = Path(tested_programs.get(file.name, name)).resolve()
+        if old.is_file() and new.is_file():
+            comparable_files.append((old, new))
+    has_same_files = bool(comparable_files) and all(old == new for old, new in comparable_files)
+    if base == Path.cwd() or has_same_files:
         raise UsageError(f"gate: --base: {base} has the version under test; expected an earlier one")
 
 
-def _named_tests(spec: RunSpec) -> list[str]:
+def _link_variables(compose_file: Path, copied_compose_file: Path) -> None:
+    """Give the copy of a Compose file the ``.env`` beside the original, unless it has its own."""
+    variables = compose_file.absolute().with_name(".env")
+    if variables.is_file():
+        with suppress(FileExistsError):
+            copied_compose_file.with_name(".env").symlink_to(variables)
+
+
+def _named_test_files(spec: RunSpec) -> list[str]:
     """Return the client file and the files of the workload and the checks."""
     client = spec.options.get("compose", {}).get("client") or ""
     references = (spec.system, client, spec.workload, *spec.checkers, *spec.functions)
-    return [file for file in (one.partition(":")[0] for one in references) if file.endswith(".py")]
+    files = [reference.partition(":")[0] for reference in references]
+    return [file for file in files if file.endswith(".py")]

@@ -34,52 +34,69 @@ from nemeses.types.upgrade import NEW, OLD
 from splitbrain_io.english import listing
 
 UNIT_TEST = re.compile(r"(^|/)(tests?/|__tests__/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.\w+$")
+"""This matches the names of unit tests, which no build, node or client is expected to read."""
 BOOKKEEPING = (".gitignore", IGNORED_FILE)
-"""files that, like unit tests, nothing is expected to read"""
+"""No build, node or client is expected to read these files."""
 NAMES_MAX = 3
+"""A message lists at most this many files."""
 WORDS = {OLD: "the base", NEW: "the change"}
 MAKE_OR_LIST = (
     f"--build to make or copy it, or the base's {IGNORED_FILE} to list it if both versions may share it"
 )
-"""what is expected for a file that git ignores"""
+"""An error ends with this advice if it is about a file that git ignores."""
 OR_LIST = f"or the base's {IGNORED_FILE} to list that path if it cannot affect the system"
-"""what is expected for a changed file that does not reach the nodes"""
+"""An error ends with this advice if it is about a changed file that does not reach the nodes."""
 
 
 @dataclass
 class Evidence:
-    """``builds`` has the copies of the repository ``root`` for each version, the one without marks first."""
+    """Collects the files that the runs have used, and checks that each version has used its own.
+
+    A *name* is a file's path relative to the repository. A *product* is a file that a build has made or changed.
+    """
 
     root: Path
+    """This is the root of the repository's working tree."""
     files: ChangedFiles
     builds: Mapping[str, list[Build]]
+    """This maps each version to its copies of the repository. The copy without marks comes first."""
     command: str | None
+    """This is the command of ``--build``."""
     borrowed: Collection[str] = ()
-    """the new files that the base has from the working tree"""
+    """The base has these new files from the working tree."""
     tests: Collection[str] = ()
-    """the client file and the files of the checks"""
+    """These are the client file and the files of the checks."""
     has_containers: bool = False
-    """whether nodes run in containers that are built from the repository, or that mount a part of it"""
+    """This is true if nodes run in containers that are built from the repository, or that mount a part of it."""
     has_same_images: bool = False
-    """whether the containers of both versions are the same"""
+    """This is true if the containers of both versions are the same."""
     stack: StackFiles = field(default_factory=StackFiles)
     is_traced: bool = False
-    """whether any node's modules and data files were observed, and not only its programs"""
+    """This is true if some node's modules and data files were observed, and not only its programs."""
     by_nodes: dict[str, set[Path]] = field(default_factory=lambda: {OLD: set(), NEW: set()})
+    """This maps each version to the files that its nodes have used."""
     by_client: set[Path] = field(default_factory=set)
-    """what the working tree's client and checks have imported or opened"""
+    """The working tree's client and checks have imported or opened these files."""
     by_own_client: set[Path] = field(default_factory=set)
-    """the same for the base's own client; empty unless that is used"""
+    """The base's own client, if that is used, has imported or opened these files."""
     scripts: set[Path] = field(default_factory=set)
-    """the files of the working tree that commands gave to a third-party program to run"""
+    """The nodes' commands gave these files to a third-party program to run."""
+
+    # These methods collect the evidence.
 
     def add(self, runs: Iterable[RealRun]) -> None:
+        """Note the files that the clients and the nodes of these runs have used."""
         for run in runs:
-            is_own = self._is_in_a_build(Path(run.spec.system), OLD)
-            (self.by_own_client if is_own else self.by_client).update(run.client_files)
-            for used in (one for entries in read_used(run.directory).values() for one in entries):
-                self.by_nodes[used.version or NEW].update(map(Path, used.files))
-                self.is_traced |= used.is_traced
+            has_client_of_base = self._is_in_a_build(Path(run.spec.system), OLD)
+            if has_client_of_base:
+                self.by_own_client.update(run.client_files)
+            else:
+                self.by_client.update(run.client_files)
+            for records_of_node in read_used(run.directory).values():
+                for record in records_of_node:
+                    version = record.version or NEW
+                    self.by_nodes[version].update(Path(file) for file in record.files)
+                    self.is_traced |= record.is_traced
             for launch in read_launches(run.directory).values():
                 self.add_command(launch.command)
 
@@ -87,40 +104,46 @@ class Evidence:
         """Note the first argument of a command that names no file of a version, as in ``java -jar FILE``."""
         arguments = [word for word in words[1:] if not word.startswith("-")]
         versions = [Version(str(build.directory)) for build in self._all_builds()]
-        if not arguments or any(_is_named(version, words) for version in versions):
+        if not arguments or any(_command_names_file_of(version, words) for version in versions):
             return
-        paths = map(Path, arguments[0].split(os.pathsep))
+        paths = [Path(part) for part in arguments[0].split(os.pathsep)]  # A class path has several parts.
         self.scripts.update(_resolved(path) for path in paths if path.is_absolute())
+
+    # These methods say which files were used, and which were not.
 
     def names(self, paths: Iterable[Path]) -> list[str]:
         """Return the names of those of these paths that are source files in the working tree."""
-        inside = (path.relative_to(self.root).as_posix() for path in paths if path.is_relative_to(self.root))
-        return sorted(name for name in inside if name in self.files.new)
+        names = [self._name_of(path) for path in paths if path.is_relative_to(self.root)]
+        return sorted(name for name in names if name in self.files.new)
 
     def changed_among(self, paths: Collection[Path]) -> list[str]:
         """Return the changed files that are among ``paths``, or of which an installed copy is."""
-        outside = [path for path in paths if not self._is_in_a_build(path)]
-        return [name for name in self.files.changed if any(self._is_copy(one, name) for one in outside)]
+        outside_builds = [path for path in paths if not self._is_in_a_build(path)]
+        return [
+            name for name in self.files.changed if any(self._is_copy(path, name) for path in outside_builds)
+        ]
 
     def shared(self) -> list[str]:
         """Return the changed files whose old content the base was not seen to use."""
-        of_client = self.changed_among(self.by_own_client or self.by_client)
-        return sorted({*of_client, *self.borrowed, *self._without_effect()})
+        used_by_client_of_base = self.by_own_client or self.by_client
+        through_client = self.changed_among(used_by_client_of_base)
+        return sorted({*through_client, *self.borrowed, *self._changed_without_effect()})
 
     def of_test(self) -> list[str]:
         """Return the changed files of the client and the checks, except for the project's code that nodes run too."""
-        names = self.changed_among(self.by_client)
-        named = set(self.tests).intersection(self.files.changed)
-        return sorted({*self.borrowed, *named, *self._not_in(self.by_nodes[NEW], names)})
+        used_by_client = self.changed_among(self.by_client)
+        used_only_by_client = self._unused_names(used_by_client, self.by_nodes[NEW])
+        changed_tests = set(self.tests).intersection(self.files.changed)
+        return sorted({*self.borrowed, *changed_tests, *used_only_by_client})
 
     def unread(self) -> list[str]:
         """Return the changed files, apart from unit tests, that no build, node or client has read."""
-        built = {name for copies in self.builds.values() for build in copies for name in build.read}
-        return [name for name in self._not_run() if name not in built]
+        read_by_builds = {name for build in self._all_builds() for name in build.read}
+        return [name for name in self._changed_but_not_run() if name not in read_by_builds]
 
     def limitations(self) -> Iterator[Limitation]:
         """Yield what a pass lacks, apart from the ``unread`` files."""
-        if names := self._only_for_unused_packages():
+        if names := self._changed_only_for_unused_packages():
             lack = f"no node used a package that --build installed from {listing(names, NAMES_MAX)}"
             yield Limitation(Kind.NOT_EXERCISED, lack, "review that by hand", names=tuple(names))
         if names := self._ignored_in_use():
@@ -128,11 +151,25 @@ class Evidence:
             remedy = f"make that with --build, or list it in {IGNORED_FILE} if they may share it"
             yield Limitation(Kind.NOT_SEPARATED, lack, remedy, names=tuple(names[:NAMES_MAX]))
 
-    def _without_effect(self) -> list[str]:
+    def _changed_but_not_run(self) -> list[str]:
+        """Return the changed files, apart from unit tests, that no node or client has used directly."""
+        used = self.by_client | self.by_own_client
+        for used_by_nodes in self.by_nodes.values():
+            used |= used_by_nodes
+        used.update(_resolved(self.root / name) for name in self.stack.changed)
+        expected_names = [name for name in self.files.changed if _is_expected_to_be_read(name)]
+        return self._unused_names(expected_names, used)
+
+    def _unused_names(self, names: Iterable[str], used: set[Path]) -> list[str]:
+        """Return the names of those files that were ``used`` neither in the working tree nor in any build."""
+        trees = [self.root, *(build.directory for build in self._all_builds())]
+        return [name for name in names if not any(_resolved(tree / name) in used for tree in trees)]
+
+    def _changed_without_effect(self) -> list[str]:
         """Return the changed files that were not seen to reach a node or the client, not even through a build."""
         if self.has_same_images:
-            return self._not_run()
-        return [*self.unread(), *self._only_for_unused_packages()]
+            return self._changed_but_not_run()
+        return [*self.unread(), *self._changed_only_for_unused_packages()]
 
     def _built_in_vain(self) -> list[str]:
         """Return the changed files that only the build has read, if nothing that it has made was used."""
@@ -140,79 +177,130 @@ class Evidence:
             return []
         used = self.by_client | self.by_nodes[NEW]
         products = (build.directory / name for build in self.builds[NEW] for name in build.products)
-        if not used.isdisjoint(products) or any(self._is_installed_by_build(path, NEW) for path in used):
+        if any(product in used for product in products):
             return []
-        return sorted(set(self._not_run()).difference(self.unread()))
+        if any(self._is_installed_by_build(path, NEW) for path in used):
+            return []
+        return sorted(set(self._changed_but_not_run()).difference(self.unread()))
 
-    def _only_for_unused_packages(self) -> list[str]:
-        """Return ``_built_in_vain`` if the builds differ only in installed packages, such as a linter."""
+    def _changed_only_for_unused_packages(self) -> list[str]:
+        """Return the files that were built in vain, if the builds differ only in packages, such as a linter."""
         names = self._built_in_vain()
         has_products = any(build.products for build in self._all_builds())
-        return names if names and has_products and not any(map(self._differs, self._products)) else []
+        if not (names and has_products):
+            return []
+        differs_beyond_packages = any(self._differs(product) for product in self._products)
+        return [] if differs_beyond_packages else names
 
     def _ignored_in_use(self) -> list[str]:
         """Return the files that git ignores, and that nodes have taken from the working tree."""
-        found = {
-            name
-            for version, used in self.by_nodes.items()
-            for path in used
-            if (name := self._ignored_name(path, version))
-        }
-        return sorted(found.union(self.stack.required))
+        names = set(self.stack.required)
+        for version, used in self.by_nodes.items():
+            names.update(self._name_of(path) for path in used if self._is_ignored_file(path, version))
+        return sorted(names)
 
-    def _ignored_name(self, path: Path, version: str) -> str:
-        """Return the name of a file of the working tree that a version lacks, unless it is known to be harmless."""
+    def _is_ignored_file(self, path: Path, version: str) -> bool:
+        """Return whether a file is in the working tree but not in a version, and is not known to be harmless."""
         if not path.is_relative_to(self.root) or self.files.is_output(path):
-            return ""
-        name = path.relative_to(self.root).as_posix()
-        has_own = any((build.directory / name).exists() for build in self.builds[version])
-        return "" if name in self.files.new or has_own or self.files.may_share(name) else name
+            return False
+        name = self._name_of(path)
+        is_in_version = any((build.directory / name).exists() for build in self.builds[version])
+        return not (name in self.files.new or is_in_version or self.files.may_share(name))
 
-    def _not_run(self) -> list[str]:
-        used = self.by_client.union(self.by_own_client, *self.by_nodes.values())
-        used.update(_resolved(self.root / name) for name in self.stack.changed)
-        names = (name for name in self.files.changed if Path(name).name not in BOOKKEEPING)
-        return self._not_in(used, [name for name in names if not UNIT_TEST.search(name)])
-
-    def _not_in(self, used: set[Path], names: Iterable[str]) -> list[str]:
-        trees = [self.root, *(build.directory for build in self._all_builds())]
-        return [name for name in names if used.isdisjoint(_resolved(tree / name) for tree in trees)]
+    # These methods raise UsageError if the runs did not compare the two versions.
 
     @contextmanager
     def naming_ignored_files(self) -> Iterator[None]:
-        """Add to a UsageError what the copies lack, because a node that does not work may need that."""
+        """Add to a UsageError which files the versions' copies lack, because a node that fails may need them."""
         try:
             yield
-        except UsageError as e:
+        except UsageError as error:
             ignored = self.files.ignored_entries()
             if not (ignored and self.builds[NEW]):
                 raise
-            lacking = (
-                f"the versions' copies lack what git ignores ({listing(ignored, 3)}), unless --build makes it"
-            )
-            raise UsageError(f"{e}; {lacking}") from e
+            names = listing(ignored, NAMES_MAX)
+            lacking = f"the versions' copies lack what git ignores ({names}), unless --build makes it"
+            raise UsageError(f"{error}; {lacking}") from error
 
     def check_copies(self) -> None:
         """Raise UsageError if a node or the client used a file in place of its version's own."""
-        for version, used in self.by_nodes.items():
-            own = {path for path in used if self._is_in_a_build(path, version)}
-            own_names = set(map(_plain_name, own))
-            for path in sorted(used - own):
-                if why := self._objection(path, version, own_names):
-                    raise UsageError(f"gate: a node of {WORDS[version]} used {path}, {why}")
+        for version in self.by_nodes:
+            self._check_files_of_nodes(version)
+        self._check_files_of_client()
+        if self.has_containers:  # What containers get does not depend on how far a run came.
+            self._check_shared_code()
+
+    def check_use(self) -> None:
+        """Raise UsageError if nodes that worked did so without what their version contains or builds."""
+        self._check_shared_code()
+        unread = self.unread()
+        nodes_use_version = self.has_containers or any(
+            self._is_in_a_build(path) for path in self.by_nodes[NEW]
+        )
+        if unread and not nodes_use_version and not self.changed_among(self.by_client):
+            raise UsageError(
+                f"gate: no node used a file of {self.root}, and nothing read the changed {unread[0]}; "
+                f"expected the nodes to run its code, {OR_LIST}"
+            )
+        built_in_vain = self._built_in_vain()
+        if not built_in_vain:
+            return
+        if nodes_use_version and self._changed_only_for_unused_packages():
+            return  # This only weakens a pass, and ``limitations`` reports it.
+        raise UsageError(
+            f"gate: --build read the changed {built_in_vain[0]}, but no node used a file that it made in "
+            f"{self.builds[NEW][0].directory}; expected it to write the nodes' programs there, {OR_LIST}"
+        )
+
+    def check_failed_base(self) -> None:
+        """Raise UsageError if the base of a stack may have failed for lack of what git ignores."""
+        ignored = self.stack.required or self.stack.ignored
+        if ignored and not self.has_same_images:
+            raise UsageError(
+                f"gate: the base fails, and lacks what git ignores, but the change's containers get "
+                f"{listing(ignored, NAMES_MAX)}; expected --build to make what they need, or to be `{NO_BUILD}`"
+            )
+
+    def _check_files_of_nodes(self, version: str) -> None:
+        used = self.by_nodes[version]
+        own_files = {path for path in used if self._is_in_a_build(path, version)}
+        own_plain_names = {_plain_name(path) for path in own_files}
+        for path in sorted(used - own_files):
+            if objection := self._objection(path, version, own_plain_names):
+                raise UsageError(f"gate: a node of {WORDS[version]} used {path}, {objection}")
+
+    def _check_files_of_client(self) -> None:
         for name in self.changed_among(self.by_client):
             copies = [path for path in self.by_client if self._is_copy(path, name)]
-            if not any(is_same(path, self.root / name) for path in copies):
+            has_current_copy = any(is_same(path, self.root / name) for path in copies)
+            if not has_current_copy:
                 raise UsageError(
                     f"gate: the client used {copies[0]}, an outdated copy of {name}; install the working tree "
                     "with `pip install -e`, or set PYTHONPATH"
                 )
-        if self.has_containers:  # what they get does not depend on how far a run came
-            self._check_shared_code()
 
-    def _objection(self, path: Path, version: str, own_names: Collection[str]) -> str:
-        """Say why a version must not use this file from outside its copy; nothing if it may."""
-        own = self.builds[version][0]
+    def _check_shared_code(self) -> None:
+        """Raise UsageError if the change did not reach the nodes, and what both versions share may be why."""
+        without_effect = self._changed_without_effect()
+        if not without_effect:
+            return
+        if ignored := self._ignored_in_use():
+            raise UsageError(
+                f"gate: the nodes use {ignored[0]}, which git ignores, but not the changed {without_effect[0]}; "
+                f"expected {MAKE_OR_LIST}"
+            )
+        if self.has_same_images:
+            raise UsageError(
+                f"gate: both versions have the same images, although {without_effect[0]} differs; "
+                f"expected the images to be built from it, {OR_LIST}"
+            )
+
+    def _objection(self, path: Path, version: str, own_plain_names: Collection[str]) -> str:
+        """Say why a version must not use a file from outside its copy. The text is empty if it may use the file.
+
+        ``own_plain_names`` are the plain names of the files that the version has used in its own copy.
+        """
+        own_build = self.builds[version][0]
         if self._is_in_a_build(path):
             return "which belongs to the other version"
         if self.files.is_output(path):
@@ -224,33 +312,48 @@ class Evidence:
         if self._is_installed_by_build(path, version):
             return ""
         for name in self._originals(path):
-            product = own.directory / name
-            is_program = name in own.products and (is_executable(product) or is_binary(product))
-            if is_program and _plain_name(path) in own_names:
-                continue  # its own was used too, as by a script that starts a namesake
+            product = own_build.directory / name
+            is_program = name in own_build.products and (is_executable(product) or is_binary(product))
+            if is_program and _plain_name(path) in own_plain_names:
+                continue  # The version's own program ran too. It may be a script that starts a namesake.
             if name in self._products:
                 return f"but --build makes {name}; expected the node to run that"
             return f"an outside copy of {name}; use --build or `pip install -e`, or name the repository's"
         return ""
 
     def _objection_to_working_tree(self, path: Path, version: str) -> str:
-        if self._ignored_name(path, version):
-            is_run = is_executable(path) or path in self.scripts
-            return f"which git ignores; expected {MAKE_OR_LIST}" if is_run else ""
-        name = path.relative_to(self.root).as_posix()
-        own = self.builds[version][0].directory / name
-        if (name in self.files.new or own.exists()) and not is_same(path, own):
+        """Say why a version must not use a file of the working tree. The text is empty if it may use the file."""
+        if self._is_ignored_file(path, version):
+            is_code = is_executable(path) or path in self.scripts
+            return f"which git ignores; expected {MAKE_OR_LIST}" if is_code else ""
+        name = self._name_of(path)
+        own_copy = self.builds[version][0].directory / name
+        belongs_to_a_version = name in self.files.new or own_copy.exists()
+        if belongs_to_a_version and not is_same(path, own_copy):
             return "in place of its own copy; expected a path relative to its directory"
         return ""
 
+    # These methods find out where a file comes from.
+
     def _originals(self, path: Path) -> Iterator[str]:
-        """Yield the sources and products for which a file from elsewhere stands in."""
-        for name in self._namesakes.get(_plain_name(path), ()):
-            if self._is_build_of(path, name) if name in self._products else self._is_copy(path, name):
+        """Yield the sources and products for which a file from elsewhere stands in, by its name or its content."""
+        for name in self._names_by_plain_name.get(_plain_name(path), ()):
+            stands_in = self._is_build_of(path, name) if name in self._products else self._is_copy(path, name)
+            if stands_in:
                 yield name
-        for name in self._by_size.get(size(path), ()):
-            if any(is_same(path, file) for file in self._versions_of(name)) and self._differs(name):
+        for name in self._names_by_size.get(size(path), ()):
+            equals_a_version = any(is_same(path, file) for file in self._versions_of(name))
+            if equals_a_version and self._differs(name):
                 yield name
+
+    def _is_copy(self, path: Path, name: str) -> bool:
+        """Return whether a file is the working tree's ``name``, or a namesake with most lines of a version of it."""
+        if path.name != Path(name).name:
+            return False
+        is_source_in_working_tree = bool(self.names([path]))
+        if is_source_in_working_tree:
+            return path == self.root / name
+        return resembles(path, self._versions_of(name))
 
     def _is_build_of(self, path: Path, name: str) -> bool:
         """Return whether a file with the name of a product is another build of it.
@@ -262,129 +365,105 @@ class Evidence:
         if all(is_same(path, product) for product in products):
             return False
         is_command = is_executable(path) and "node_modules" not in path.parts
-        if is_command and any(map(is_executable, products)):
+        if is_command and any(is_executable(product) for product in products):
             return True
-        return any(map(is_binary, products)) if is_binary(path) else resembles(path, products)
-
-    def _check_shared_code(self) -> None:
-        """Raise UsageError if the change did not reach the nodes, and what both versions share may be why."""
-        if (missed := self._without_effect()) and (ignored := self._ignored_in_use()):
-            raise UsageError(
-                f"gate: the nodes use {ignored[0]}, which git ignores, but not the changed {missed[0]}; "
-                f"expected {MAKE_OR_LIST}"
-            )
-        if missed and self.has_same_images:
-            raise UsageError(
-                f"gate: both versions have the same images, although {missed[0]} differs; "
-                f"expected the images to be built from it, {OR_LIST}"
-            )
-
-    def check_use(self) -> None:
-        """Raise UsageError if nodes that worked did so without what their version contains or builds."""
-        self._check_shared_code()
-        unread = self.unread()
-        is_used = self.has_containers or any(map(self._is_in_a_build, self.by_nodes[NEW]))
-        if unread and not (is_used or self.changed_among(self.by_client)):
-            raise UsageError(
-                f"gate: no node used a file of {self.root}, and nothing read the changed {unread[0]}; "
-                f"expected the nodes to run its code, {OR_LIST}"
-            )
-        if (in_vain := self._built_in_vain()) and not (is_used and self._only_for_unused_packages()):
-            raise UsageError(
-                f"gate: --build read the changed {in_vain[0]}, but no node used a file that it made in "
-                f"{self.builds[NEW][0].directory}; expected it to write the nodes' programs there, {OR_LIST}"
-            )
-
-    def check_failed_base(self) -> None:
-        """Raise UsageError if the base of a stack may have failed for lack of what git ignores."""
-        ignored = self.stack.required or self.stack.ignored
-        if ignored and not self.has_same_images:
-            raise UsageError(
-                f"gate: the base fails, and lacks what git ignores, but the change's containers get "
-                f"{listing(ignored, NAMES_MAX)}; expected --build to make what they need, or to be `{NO_BUILD}`"
-            )
-
-    @cached_property
-    def _products(self) -> dict[str, None]:
-        """What the builds have made, in order, without links and installed packages."""
-        return dict.fromkeys(
-            name
-            for build in self._all_builds()
-            for name in build.products
-            if not ((file := build.directory / name).is_symlink() or is_installed(file, build.directory))
-        )
-
-    @cached_property
-    def _namesakes(self) -> dict[str, list[str]]:
-        """The sources and products of both versions by their plain names."""
-        found: dict[str, list[str]] = {}
-        for name in dict.fromkeys((*self.files.old, *self.files.new, *self._products)):
-            if not self.files.needs_no_run(name):
-                found.setdefault(_plain_name(Path(name)), []).append(name)
-        return found
-
-    @cached_property
-    def _by_size(self) -> dict[int, list[str]]:
-        """The changed files and the products by their sizes in both versions, unless they are small in one."""
-        found: dict[int, list[str]] = {}
-        for name in (*self.files.changed, *self._products):
-            sizes = set(map(size, self._versions_of(name)))
-            if min(sizes) >= DISTINCTIVE_BYTES and not self.files.needs_no_run(name):
-                for one in sizes:
-                    found.setdefault(one, []).append(name)
-        return found
-
-    def _versions_of(self, name: str) -> tuple[Path, Path]:
-        of_new = self.builds[NEW][0].directory if self.builds[NEW] else self.root
-        return self.builds[OLD][0].directory / name, of_new / name
-
-    def _differs(self, name: str) -> bool:
-        return not is_same(*self._versions_of(name))
-
-    def _all_builds(self) -> list[Build]:
-        return [*self.builds[OLD], *self.builds[NEW]]
+        if is_binary(path):
+            return any(is_binary(product) for product in products)
+        return resembles(path, products)
 
     def _is_in_a_build(self, path: Path, version: str = "") -> bool:
+        """Return whether a file is in a build of the ``version``, or of either version if none is given."""
         builds = self.builds[version] if version else self._all_builds()
         return any(path.is_relative_to(build.directory) for build in builds)
 
     def _is_installed_by_build(self, path: Path, version: str) -> bool:
         """Return whether a version's build wrote an outside file for that version alone, as Poetry does."""
-        users = [one for one, used in self.by_nodes.items() if path in used]
+        using_versions = [candidate for candidate, used in self.by_nodes.items() if path in used]
         is_outside = not (self._is_in_a_build(path) or path.is_relative_to(self.root))
-        return users == [version] and is_outside and _was_written_by(path, self.builds[version])
+        return using_versions == [version] and is_outside and _was_written_by(path, self.builds[version])
 
     def _was_written_by_both_builds(self, path: Path) -> bool:
         """Return whether both versions use a file that a later build has replaced, as ``go install`` does."""
-        later = sorted(self._all_builds(), key=lambda build: build.period)[1:]
-        return all(path in used for used in self.by_nodes.values()) and _was_written_by(path, later)
+        builds_in_order = sorted(self._all_builds(), key=lambda build: build.period)
+        later_builds = builds_in_order[1:]
+        is_used_by_both = all(path in used for used in self.by_nodes.values())
+        return is_used_by_both and _was_written_by(path, later_builds)
 
-    def _is_copy(self, path: Path, name: str) -> bool:
-        """Return whether a file has the name of one in the repository, and most lines of a version of that."""
-        if path.name != Path(name).name:
-            return False
-        if self.names([path]):
-            return path == self.root / name
-        return resembles(path, self._versions_of(name))
+    @cached_property
+    def _products(self) -> dict[str, None]:
+        """The names of the builds' products, as an ordered set. Links and installed packages are left out."""
+        names = []
+        for build in self._all_builds():
+            for name in build.products:
+                file = build.directory / name
+                if not (file.is_symlink() or is_installed(file, build.directory)):
+                    names.append(name)
+        return dict.fromkeys(names)
+
+    @cached_property
+    def _names_by_plain_name(self) -> dict[str, list[str]]:
+        """The sources and products of both versions by their plain names."""
+        index: dict[str, list[str]] = {}
+        distinct_names = dict.fromkeys((*self.files.old, *self.files.new, *self._products))
+        for name in distinct_names:
+            if not self.files.needs_no_run(name):
+                index.setdefault(_plain_name(Path(name)), []).append(name)
+        return index
+
+    @cached_property
+    def _names_by_size(self) -> dict[int, list[str]]:
+        """The changed files and the products by their sizes in both versions, unless they are small in one."""
+        index: dict[int, list[str]] = {}
+        for name in (*self.files.changed, *self._products):
+            sizes = {size(file) for file in self._versions_of(name)}
+            if min(sizes) >= DISTINCTIVE_BYTES and not self.files.needs_no_run(name):
+                for size_bytes in sizes:
+                    index.setdefault(size_bytes, []).append(name)
+        return index
+
+    def _name_of(self, path: Path) -> str:
+        """Return the name of a file in the working tree."""
+        return path.relative_to(self.root).as_posix()
+
+    def _versions_of(self, name: str) -> tuple[Path, Path]:
+        """Return the base's file with this name, and the change's."""
+        old_tree = self.builds[OLD][0].directory
+        new_tree = self.builds[NEW][0].directory if self.builds[NEW] else self.root
+        return old_tree / name, new_tree / name
+
+    def _differs(self, name: str) -> bool:
+        old_file, new_file = self._versions_of(name)
+        return not is_same(old_file, new_file)
+
+    def _all_builds(self) -> list[Build]:
+        return [*self.builds[OLD], *self.builds[NEW]]
+
+
+def _is_expected_to_be_read(name: str) -> bool:
+    return Path(name).name not in BOOKKEEPING and not UNIT_TEST.search(name)
 
 
 def _was_written_by(path: Path, builds: Iterable[Build]) -> bool:
+    """Return whether a file last changed while one of these builds ran."""
     periods = (build.period for build in builds)
     return path.exists() and any(began <= path.stat().st_ctime <= ended for began, ended in periods)
 
 
-def _is_named(version: Version, words: Sequence[str]) -> bool:
+def _command_names_file_of(version: Version, words: Sequence[str]) -> bool:
     """Return whether a command names a program or a file of a version."""
-    start = version.working_directory or version.directory
-    relative = (start / word for word in words if not Path(word).is_absolute())
-    is_inside = any(str(version.directory) in word for word in words) or any(map(os.path.isfile, relative))
-    return is_inside or bool(version.which(words[0]))
+    if any(str(version.directory) in word for word in words):
+        return True
+    working_directory = version.working_directory or version.directory
+    relative_words = [word for word in words if not Path(word).is_absolute()]
+    if any(os.path.isfile(working_directory / word) for word in relative_words):  # noqa: PTH113 (never raises)
+        return True
+    return bool(version.which(words[0]))
 
 
 def _plain_name(path: Path) -> str:
-    """Return a file's name without a version, as ``libkv.so`` for ``libkv.so.1.0``."""
+    """Return a file's name without its directory and version, as ``libkv.so`` for ``lib/libkv.so.1.0``."""
     return re.sub(r"(?<=\.so)(\.\d+)+$", "", path.name)
 
 
 def _resolved(path: Path) -> Path:
-    return Path(os.path.realpath(path))  # unlike Path.resolve, this tolerates a loop of links
+    return Path(os.path.realpath(path))  # Unlike Path.resolve, this tolerates a loop of links.
