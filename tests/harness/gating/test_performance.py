@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import shutil
 import time
+from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from msgspec import Struct
 from msgspec.structs import replace
 
 from harness.comparing.metrics import RESOURCES, parse_tolerances
@@ -171,3 +174,16 @@ def test_every_protocol_gets_through_its_scenarios(system, tmp_path) -> None:
         assert not found.stall, setup
         measured |= {name for name, _ in found.values}
     assert measured >= {"messages", "bytes", "syncs", "latency_p50", "idle_bytes", "quorum_recovery"}
+
+
+@dataclass
+class Tree:
+    children: list[Tree]
+
+
+class Branch(Struct):
+    tree: Tree
+
+
+def test_the_fields_of_a_message_that_contains_itself_are_counted_once():
+    assert performance._count_fields(SimpleNamespace(messages=Branch)) == 2

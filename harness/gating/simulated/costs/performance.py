@@ -11,7 +11,7 @@ from functools import partial
 from statistics import median
 from typing import Any, TypeVar
 
-from msgspec.inspect import Field, StructType, Type, type_info
+from msgspec.inspect import DataclassType, Field, NamedTupleType, StructType, Type, TypedDictType, type_info
 from msgspec.structs import astuple, replace
 
 from harness.campaigns.defining.run_limits import Limits, SpentError, within
@@ -293,15 +293,15 @@ def _measure_in_time(measure_both: Callable[[], T], left_s: float) -> T | JobErr
 
 
 def _count_fields(system: SystemUnderTest) -> int:
-    """Return the number of fields in a protocol's messages, and in the structs inside them."""
+    """Return the number of fields in a protocol's messages, and in the classes inside them."""
     pending: list[object] = [type_info(system.messages)]
-    seen_structs: set[type] = set()
+    seen_classes: set[type] = set()
     fields = 0
     while pending:
         part = pending.pop()
-        if isinstance(part, StructType):
-            if part.cls not in seen_structs:
-                seen_structs.add(part.cls)
+        if isinstance(part, StructType | DataclassType | NamedTupleType | TypedDictType):
+            if part.cls not in seen_classes:  # A class may contain itself.
+                seen_classes.add(part.cls)
                 pending += part.fields
         elif isinstance(part, Field):
             fields += 1
