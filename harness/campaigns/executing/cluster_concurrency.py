@@ -228,14 +228,19 @@ class SideBySide:
         per_machine = max(1, clusters - without_verdicts)
         return min(self._ceiling, per_machine * self.machines)
 
-    def _fitting_on_idle_machine(self) -> int:
+    @property
+    def by_resources(self) -> int:
+        """How many clusters the CPUs and the memory of an idle machine can hold, by the measured runs."""
         by_cpu = round(CPU_SHARE * self._cores / max(self._cores_per_cluster, DIVISOR_MIN))
         cluster_memory_mb = max(1, *(use.memory_mb for use in self._uses))
         by_memory = int(MEMORY_SHARE * self._memory_mb / cluster_memory_mb)
+        return min(by_cpu, by_memory)
+
+    def _fitting_on_idle_machine(self) -> int:
         ramp = CLUSTERS_PER_CPU_AT_FIRST * self._cores + CLUSTERS_ADDED_PER_RUN * self._measured_runs
         usual_clusters = min(ramp, CLUSTERS_PER_CPU_MAX * self._cores)
         by_ramp = int(usual_clusters / self._relative_size)
-        return min(by_cpu, by_memory, by_ramp)
+        return min(self.by_resources, by_ramp)
 
     def _share_left_by_other_work(self, fitting: int) -> float:
         """Return the share of the ``fitting`` clusters that may run beside the machine's other work."""

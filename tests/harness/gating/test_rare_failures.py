@@ -213,6 +213,32 @@ def test_a_reworded_log_line_makes_no_failure_new_and_is_searched_for_once():
         assert any(name.startswith("search") for name, _ in runs.ended) == is_searched
 
 
+def test_a_known_crash_is_not_searched_for_whatever_the_nodes_log():
+    def crash(line):
+        return {**outage(line), "failures": [Identity(OUTAGE, crash="disk full")]}
+
+    attribution, runs = attribution_of(lambda *_: crash("connection refused"))
+    attribution.saw_on_base(RealRun(SPEC, **crash("installing snapshot")))
+    cases = attribution.examine(RealRun(SPEC, **crash("connection refused")))
+    assert answer_to(attribution, cases).verdict == "valid"
+    assert not any(name.startswith("search") for name, _ in runs.ended)
+
+
+@pytest.mark.parametrize(("recurrences", "widest"), [((False,), 10), ((True, False, False), 24)])
+def test_only_a_failure_that_has_recurred_gets_the_whole_machine(recurrences, widest):
+    fails = cycle(recurrences)
+    attribution, runs = attribution_of(
+        lambda version, _: {"anomalies": [LOST] if version == CHANGE and next(fails) else []}
+    )
+    turns = []
+    execute = runs.execute
+    runs.pairs_that_fit = lambda _: 12
+    runs.execute = lambda specs, *sizes: turns.append(len(specs)) or execute(specs, *sizes)
+    attribution.examine(RealRun(SPEC, anomalies=[LOST]))
+    assert turns[0] == 10
+    assert max(turns) == widest
+
+
 def test_a_wrong_result_precedes_an_outage_until_its_repetitions_show_nothing():
     def queued(anomaly, **fields):
         return QueuedRun(RealRun(SPEC, anomalies=[anomaly]), CHANGE, lambda _: Urgency.UNDECIDED, **fields)

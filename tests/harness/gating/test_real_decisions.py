@@ -183,6 +183,31 @@ def test_a_crash_is_repeated_on_more_clusters_than_an_outage(crash, pairs):
     assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3), entry=heavy, **crashed(crash))]) == pairs
 
 
+def light(**fields):
+    spec = RunSpec(nodes=3, upgrade_from=fields.pop("upgrade_from", None))
+    return RealRun(spec, entry=SimpleNamespace(use=Use(60, 1, 1)), **fields)
+
+
+def test_light_pairs_may_take_as_many_clusters_as_the_hunt_has_had():
+    runs = Runs(SimpleNamespace(capacity=lambda: 64), Path(), math.inf)
+    runs.machine.limit = 24
+    assert runs.pairs_that_fit([light()]) == 12
+
+
+@pytest.mark.parametrize(("without_verdict", "pairs"), [(2, 5), (3, 1)])
+def test_only_many_runs_without_a_verdict_leave_a_single_pair(without_verdict, pairs):
+    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
+    ended = [light(unknown="too slow" * (number < without_verdict)) for number in range(10)]
+    assert runs.pairs_that_fit(ended) == pairs
+
+
+@pytest.mark.parametrize(("crash", "pairs"), [("", 1), ("log not found", 5)])
+def test_a_starved_base_slows_only_the_repetitions_of_an_outage(crash, pairs):
+    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
+    starved_base = light(upgrade_from="/", is_doubtful=True)
+    assert runs.pairs_that_fit([light(**crashed(crash)), starved_base]) == pairs
+
+
 def crashed(reason, sign="progress:dead-node"):
     return {"anomalies": [sign], "failures": [Identity(sign, crash=reason)]}
 

@@ -51,9 +51,11 @@ NO_START = "startup:failed"
 RATE_MAX = 100.0
 PAIR = 2
 CLUSTERS_MAX = 10
-"""the most for one question: enough for the five pairs that can attribute a failure"""
-GAP_SHARE = 0.1
-"""the time between the starts of two groups of runs, as a share of their length"""
+"""A question usually has at most this many clusters, which hold the five pairs that can attribute a failure."""
+GAP_SHARE = 0.05
+"""Each cluster that starts delays the next group of runs by this share of its own planned length."""
+WITHOUT_VERDICT_SHARE = 0.25
+"""If more than this share of some runs has no verdict, the next ones execute one pair at a time."""
 
 
 @dataclass(frozen=True)
@@ -105,6 +107,18 @@ def _is_checked(entry: Entry, results: Sequence[Result]) -> bool:
     lacking = {result.checker for result in results if result.verdict != "valid"}
     had_fault = any(faults.effective for faults in entry.bite.values())
     return had_fault and bool(lacking) and lacking <= {FaultEffect.name, Stats.name}
+
+
+def _were_crowded(ended: Sequence[ObservedRun]) -> bool:
+    """Return whether these runs suggest that too many clusters ran at once.
+
+    An outage that a lack of CPU may explain matters only on the base, where it could excuse a new outage.
+    """
+    without_verdict = sum(not run.counts for run in ended)
+    if without_verdict > WITHOUT_VERDICT_SHARE * len(ended):
+        return True
+    is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
+    return is_base_starved and not ended[0].is_definite
 
 
 class Workers(LocalPool):
@@ -195,24 +209,23 @@ class Runs:
             raise
 
     def pairs_that_fit(self, ended: Sequence[ObservedRun]) -> int:
-        """Return how many pairs can run at once, if they use as much as these runs, and those had sound verdicts.
+        """Return how many pairs can run at once, if they use as much as these runs. The hunt's limit is the most.
 
-        A failure that a lack of CPU may explain is unsound only on the base, where it would excuse a new one. Failed
-        nodes often spin, so their use counts only if no run has passed, and then leaves room for two pairs.
-        A definite failure shows on a busy machine too, so it gets twice the clusters.
+        The first of the runs is the one whose failure is being repeated.
         """
         uses = [run.entry.use for run in ended if isinstance(run, RealRun) and run.entry and run.entry.use]
-        is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
-        if len(uses) < len(ended) or is_base_starved or not all(run.counts for run in ended):
+        if len(uses) < len(ended) or _were_crowded(ended):
             return 1
-        passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
-        heaviest = replace(max(passed or uses, key=lambda use: use.load), idle=None)
-        most = min(CLUSTERS_MAX, self.pool.capacity(), self.machine.capacity)
-        clusters = SideBySide(None, heaviest, most, nodes=ended[0].spec.nodes).limit
-        if not (passed or saturates(ended[0].spec)):
-            clusters = max(clusters, min(most, 2 * PAIR))
-        if any(run.is_definite for run in ended) and not saturates(ended[0].spec):
-            clusters = min(most, 2 * clusters)
+        # Failed nodes often spin, so the use of failed runs counts only if no run has passed.
+        uses_of_passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
+        heaviest = max(uses_of_passed or uses, key=lambda use: use.load)
+        clusters = SideBySide(None, heaviest).by_resources
+        if not saturates(ended[0].spec):
+            if not uses_of_passed:
+                clusters = max(clusters, 2 * PAIR)
+            if ended[0].is_definite:  # Such a failure shows on a busy machine too.
+                clusters *= 2
+        clusters = min(clusters, self.pool.capacity(), self.machine.capacity)
         return max(1, clusters // PAIR)
 
     def execute(
@@ -238,11 +251,14 @@ class Runs:
         with self.machine.guest(min(len(specs), self.pool.capacity())):
             if self.machine.is_closed:
                 return dict.fromkeys(specs, JobError("the gate ended before this run", "", cut_off=True))
-            delay_s = self._turn_s(max(spec.time_limit for spec in specs.values()))
+            delay_s = self._turn_s(sum(spec.time_limit for spec in specs.values()))
             return self.pool.together([self._job(name, spec, delay_s) for name, spec in specs.items()])
 
     def _turn_s(self, length_s: float) -> float:
-        """Return how long a group must wait. Starts need the most CPU time, so they follow each other."""
+        """Return how long a group must wait, whose runs last ``length_s`` together.
+
+        Starts need the most CPU time, so they follow each other.
+        """
         with self._starting:
             now = time.monotonic()
             start = max(now, self._next_start)

@@ -56,6 +56,10 @@ class FrequencySearch:
         self._timings = count(FIRST_TIMING)
 
     @property
+    def has_begun(self) -> bool:
+        return any(candidate.begun for candidate in self._candidates)
+
+    @property
     def is_over(self) -> bool:
         failures = [candidate.failed for candidate in self._candidates]
         runs = sum(candidate.begun for candidate in self._candidates)

@@ -41,6 +41,8 @@ class QueuedRun:
     """how many of its turns in a row have not shown its failure"""
     pairs: int = 1
     """how many pairs of its runs fit on the machine"""
+    has_recurred: bool = False
+    """This is true once any of its repetitions has shown its failure."""
     further: list[ObservedRun] = field(default_factory=list)
     """its repetitions that have failed, except those of the base"""
     _release: Callable[[], None] | None = None
@@ -50,6 +52,10 @@ class QueuedRun:
         if self._release is not None:
             self._release()
         self._release = release
+
+    def end_turn(self, *, has_shown_failure: bool) -> None:
+        self.has_recurred |= has_shown_failure
+        self.fruitless = 0 if has_shown_failure else self.fruitless + 1
 
     def rank(self) -> tuple[Urgency, float, int, bool]:
         """The schedule that is nearest to a proof goes first, and one that shows nothing lets others pass.

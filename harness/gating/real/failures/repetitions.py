@@ -25,7 +25,7 @@ from harness.gating.attribution import (
     RoundLimits,
     RoundTally,
 )
-from harness.gating.real.executing.runs import PAIR, Runs
+from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
 from harness.gating.real.failures.rare_failures import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
 from harness.gating.real.versions.subject import Subject
@@ -127,6 +127,8 @@ class Attribution(Experiment):
         looks_new = any(case.looks_new for case in self._cases_of(run, arms))
         if self._unknown_signatures(run) or (looks_new and place.schedule.may_lean(place.arm)):
             return Urgency.UNDECIDED
+        if run.failure(run.anomalies[0]).crash:  # A known crash explains whatever the other nodes logged.
+            return Urgency.OLD
         return Urgency.OLD if run.repeated_lines <= self._old_lines else Urgency.UNFAMILIAR
 
     def _cases_of(self, run: ObservedRun, arms: Sequence[str]) -> list[FailureCase]:
@@ -158,12 +160,13 @@ class Attribution(Experiment):
             if place.urgency(place) is Urgency.OLD or self._is_late(arms, self.limits.if_unknown):
                 break
             self._note(f"trying longer and repeated faults, to make {signature} frequent")
-            proposed = enumerate(search.propose(PAIR * place.pairs - len(of_base)), 1)
+            clusters = PAIR * self._pairs(is_first_turn=not search.has_begun)
+            proposed = enumerate(search.propose(clusters - len(of_base)), 1)
             specs = {f"search-{number}": self._in_arm(spec, arms[-1]) for number, spec in proposed}
             ended = self._execute(specs | of_base, 1)
             search.record(ended[: len(specs)])
             place.further += [one for one in ended[: len(specs)] if one.anomalies]
-            place.fruitless = 0 if any(map(shows, ended)) else place.fruitless + 1
+            place.end_turn(has_shown_failure=any(map(shows, ended)))
             self._see_repetitions_on_base(ended[len(specs) :])
             of_base = {}
         if search.best is None or (shown := search.best.shown) is None or place.urgency(place) is Urgency.OLD:
@@ -193,9 +196,7 @@ class Attribution(Experiment):
         if self._is_late(arms, self.limits.if_unknown if done or place.is_suspect else 1):
             self._cut_short.add(place)
             return []
-        pairs = place.pairs
-        if place.urgency(place) is Urgency.OLD and self._overdue_s < 0:
-            pairs //= OLD_SHARE
+        pairs = self._pairs(is_first_turn=not done)
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
         numbers = range(done, done + max(1, PAIR * pairs // len(arms)))
         specs = {arm: self._in_arm(run.spec, arm) for arm in arms}
@@ -203,12 +204,27 @@ class Attribution(Experiment):
         ended = dict(zip(named, self._execute(named, len(arms)), strict=True))
         rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
         failure = run.failure(run.anomalies[0])
-        place.fruitless = 0 if any(one.has(failure) for one in ended.values()) else place.fruitless + 1
+        place.end_turn(has_shown_failure=any(again.has(failure) for again in ended.values()))
         place.schedule.rounds += len(rounds)
         place.schedule.failed.update(arm for runs in rounds for arm in arms if runs[arm].has(failure))
         place.further += [runs[arms[-1]] for runs in rounds if runs[arms[-1]].anomalies]
         self._see_repetitions_on_base([runs[BASE] for runs in rounds])
         return rounds
+
+    def _pairs(self, *, is_first_turn: bool) -> int:
+        """Return how many pairs of runs the next turn of a search or a comparison has.
+
+        Five pairs can prove a failure that always recurs. One that recurs less often needs many more, and is worth
+        more than the hunt, so its later turns get the whole machine.
+        """
+        place = self._queue.place
+        urgency = place.urgency(place)
+        if urgency is Urgency.UNDECIDED and place.has_recurred and not is_first_turn:
+            return place.pairs
+        usual = min(place.pairs, CLUSTERS_MAX // PAIR)
+        if urgency is Urgency.OLD and self._overdue_s < 0:
+            return max(1, usual // OLD_SHARE)
+        return usual
 
     @property
     def _overdue_s(self) -> float:
@@ -237,7 +253,7 @@ class Attribution(Experiment):
         pauses_hunt = place.run.is_doubtful and place.urgency(place) is Urgency.UNDECIDED
         with self._queue.executing(machine, max(len(specs), machine.limit if pauses_hunt else 0)):
             ended = self._runs.execute(specs, len(specs), together)
-        place.pairs = self._runs.pairs_that_fit(ended)
+        place.pairs = self._runs.pairs_that_fit([place.run, *ended])
         return ended
 
     def origin(self, case: FailureCase) -> Origin:
