@@ -36,29 +36,30 @@ from harness.hunting.recipes.recipe import Draft, Generated, Recipe
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.search_space import load
 from harness.hunting.search_space.run_length import Expiry, needed_s, with_granted_ttl
-from harness.hunting.search_space.space import AT_START, runnable, tried
+from harness.hunting.search_space.space import AT_START, SearchSpace, runnable, tried
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
 from workloads import registry as workloads
 
 TOO_SHORT = 1.5
-"""a workload runs again soon if its run should have been this many times as long"""
+"""A workload soon runs again if its run should have been more than this many times as long."""
 SKIPS_MAX = 1000
-"""how many seeds in a row may be skipped because their faults are not available"""
+"""At most this many seeds in a row are skipped because their faults are not available."""
 TOO_LONG_MAX = 10
-"""how many seeds are tried for a random run that ends in time"""
+"""At most this many further seeds are tried to find a random run that ends in time."""
 TRIALS_AFTER = 6
-"""the trials that the preparation put off wait for at most this many runs of the first pass"""
+"""The trials that the preparation put off wait for at most this many runs of the first pass."""
 RUNS_PER_LOAD_RUN = 4
-"""if the user limits the number of runs, at most one in this many is a load run"""
+"""If the user limits the number of runs, at most one in this many is a load run."""
 SECOND_START_S = 60.0
-"""how long a cluster has to start under a fault family under which it has failed to start once"""
+"""A cluster has this long to start under a fault type under which it has once failed to start."""
 PASS_SHARE = 1 / 3
-"""pairs run beside the first pass only while the rest of it needs at most this share of the time that is left"""
+"""Pairs run beside the first pass only while the rest of it needs at most this share of the time that is left."""
 SHORTEST_RUN_S = 3.0
+"""The first run is not shortened below this length, however little time the hunt has."""
 LARGE_VALUES = "large-values"
-"""the name of the job that tries them"""
+"""This is the name of the job that tries whether the system stores large values."""
 
 
 class RealScheduler(Scheduler):
@@ -76,54 +77,67 @@ class RealScheduler(Scheduler):
         super().__init__(prepared, seed, bounds, progress, goal)
         self._recipes = recipes
         self._trials = prepared.trials
-        self._untried = list(prepared.trials.pending)
+        self._untried_workloads = list(prepared.trials.pending)
         self._large_values_s = prepared.large_values_s
-        self._guest = guest_runs.Speed()
-        self._risky = RiskyFaults(() if self.space.system.has_wal else AT_START)
+        """The trial of large values may take this long. It is zero if no such trial is pending."""
+        self._guest_speed = guest_runs.Speed()
+        may_prevent_start = () if self.space.system.has_wal else AT_START
+        self._risky = RiskyFaults(may_prevent_start)
         self._next_seed = seed
-        """the seed of the next run, unless its faults are not available"""
+        """The next run has this seed, unless the seed's faults are not available."""
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
-        """the time that recent runs spent outside their main phases"""
-        self._turns: Counter[tuple[str, bool]] = Counter()
-        """the number of runs of each workload. Those that saturate count apart, so that they get every contention"""
+        """Recent runs spent these times outside their main phases."""
+        self._runs_by_workload: Counter[tuple[str, bool]] = Counter()
+        """This counts the runs by their workload and by whether they saturate the machine.
+
+        The count selects a run's level of contention. Saturating runs count apart, so that they get every level.
+        """
         self._maintenance = MaintenanceTurns()
         self._state = RealState(expiries=dict(prepared.trials.expiries), unproven=self._risky.unproven)
         self._state.is_saturated = not goal.may_saturate()
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
-        self._pass = first_pass.FirstPassProgress(self.space, self._state.waiting)
-        run = self._opening_run()
-        self.first = self._first_run(self._completed(run.recipe, self._shortened(run.spec), bounds.seconds))
-        if self._long_begun:
-            self._count(self.first)
+        self._first_pass = first_pass.FirstPassProgress(self.space, self._state.waiting)
+
+        opening = self._opening_run()
+        opening_spec = self._shortened_to_fit(opening.spec)
+        self.first = self._first_run(self._completed(opening.recipe, opening_spec, bounds.seconds))
+        begins_with_it = self._long_begun > 0
+        if begins_with_it:
+            self._record_begun(self.first)
 
     def _opening_run(self) -> Generated:
         """Return the first run that is due, but no load run that would leave no time for faults."""
         runs = self._due_runs(self._seed)
-        run = next(runs)
-        following = next(runs, run) if run.recipe == load.LOAD else run
-        return run if self._bounds.seconds > 2 * self.expected_s(following.spec) else following
+        first = next(runs)
+        alternative = next(runs, first) if first.recipe == load.LOAD else first
+        has_time_for_both = self._bounds.seconds > 2 * self.expected_s(alternative.spec)
+        return first if has_time_for_both else alternative
 
     def _due_runs(self, seed: int) -> Iterator[Generated]:
+        """Yield a run with this seed from each recipe that is due, in the order of the recipes."""
         number = self._long_begun
-        draft = Draft(
-            self.space, Streams(seed), lambda space, _: drawn(space, seed, number), hunt=self._state
-        )
+
+        def random_run(space: SearchSpace, _streams: Streams) -> RunSpec:
+            return drawn(space, seed, number)
+
+        draft = Draft(self.space, Streams(seed), random_run, hunt=self._state)
         return due_runs(self._recipes, draft)
 
-    def _shortened(self, spec: RunSpec) -> RunSpec:
+    def _shortened_to_fit(self, spec: RunSpec) -> RunSpec:
         """Shorten the first run if the hunt has too little time for it."""
-        spare_s = self._bounds.seconds - self.expected_s(spec)
-        if spare_s >= 0 or "time_limit" in self.space.stated:
+        excess_s = self.expected_s(spec) - self._bounds.seconds
+        if excess_s <= 0 or "time_limit" in self.space.stated:
             return spec
-        shorter = replace(spec, time_limit=round(max(SHORTEST_RUN_S, spec.time_limit + spare_s), 3))
-        fitting = [fault for fault in spec.faults if fault.end_ms <= 1000 * shorter.time_limit]
-        shorter.faults = fitting or spec.faults[:1]
+        time_limit = round(max(SHORTEST_RUN_S, spec.time_limit - excess_s), 3)
+        shorter = replace(spec, time_limit=time_limit)
+        fitting_faults = [fault for fault in spec.faults if fault.end_ms <= 1000 * time_limit]
+        shorter.faults = fitting_faults or spec.faults[:1]
         return shorter if runnable(shorter) else spec
 
     def start(self, directory: Path) -> None:
-        if why := sweeps.obstacle(self.space):
-            self.progress.note(f"no sweeps over crash points: {why}")
+        if obstacle := sweeps.obstacle(self.space):
+            self.progress.note(f"no sweeps over crash points: {obstacle}")
         if self.space.base.traits.is_guest:
             self.progress.note("no runs under load in the guest; they need --env process")
         super().start(directory)
@@ -132,48 +146,67 @@ class RealScheduler(Scheduler):
         """Return the next run or the trials that must precede it; None if it would not end in time."""
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
-        state = self._state
-        if self._trials.pending and (not state.waiting or state.runs[first_pass.RECIPE] >= TRIALS_AFTER):
+        first_pass_has_begun_all = not self._state.waiting
+        trials_are_due = first_pass_has_begun_all or self._state.runs[first_pass.RECIPE] >= TRIALS_AFTER
+        if self._trials.pending and trials_are_due:
             return self._remaining_trials(search_s)
-        if self._large_values_s and not state.waiting:
+        if self._large_values_s and first_pass_has_begun_all:
             return self._large_value_trial(search_s)
         room_s = search_s - self.clusters.wait_s()
+        self._update_state(room_s)
+        return self._plan_next_run(room_s)
+
+    def _update_state(self, room_s: float) -> None:
+        """Tell the recipes what is possible now, when the next run must end within ``room_s``."""
+        state = self._state
         state.barred = self._risky.barred()
         state.is_saturated = self.clusters.is_saturated or not self._goal.may_saturate()
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
-        state.has_spare_time = self._bounds.runs is None and self._pass_s() <= PASS_SHARE * room_s
-        self._pass.prefer(self._can_begin)
+        is_limited_by_time = self._bounds.runs is None
+        state.has_spare_time = is_limited_by_time and self._rest_of_first_pass_s() <= PASS_SHARE * room_s
+        self._first_pass.prefer(self._can_begin)
+
+    def _plan_next_run(self, room_s: float) -> Planned | None:
+        """Plan the first due run whose faults are available and that ends in time. Skip seeds that give none."""
         for seed in range(self._next_seed, self._next_seed + SKIPS_MAX):
-            is_barred = False
+            last_run_is_barred = False
             for run in self._due_runs(seed):
-                is_barred = not self._risky.allow(run.spec)
-                if not is_barred and state.spare_s(run.spec) >= 0:
+                last_run_is_barred = not self._risky.allow(run.spec)
+                if not last_run_is_barred and self._ends_in_time(run.spec):
                     planned = self._planned(self._completed(run.recipe, run.spec, room_s))
-                    self._count(planned)
+                    self._record_begun(planned)
                     return planned
-            if not is_barred and seed >= self._next_seed + TOO_LONG_MAX:
+            # Another seed may well avoid a barred fault, but few seeds show whether the time is too short.
+            if not last_run_is_barred and seed >= self._next_seed + TOO_LONG_MAX:
                 break
         return None
 
-    def _pass_s(self) -> float:
+    def _rest_of_first_pass_s(self) -> float:
         """Estimate the time for the runs of the first pass that have not begun."""
-        specs = (first_pass.spec_of(self.space, run, self._next_seed) for run in self._state.waiting)
-        return sum(map(self.expected_s, specs)) / self.clusters.limit
+        specs = [first_pass.spec_of(self.space, run, self._next_seed) for run in self._state.waiting]
+        total_s = sum(self.expected_s(spec) for spec in specs)
+        return total_s / self.clusters.limit
 
     def _can_begin(self, run: PassRun) -> bool:
         spec = first_pass.spec_of(self.space, run, self._next_seed)
-        return self._risky.allow(spec) and self._state.spare_s(spec) >= 0
+        return self._risky.allow(spec) and self._ends_in_time(spec)
 
-    def _count(self, run: Planned) -> None:
-        spec, state = run.spec, self._state
-        self._turns[spec.workload, saturates(spec)] += 1
+    def _ends_in_time(self, spec: RunSpec) -> bool:
+        return self._state.spare_s(spec) >= 0
+
+    def _record_begun(self, run: Planned) -> None:
+        """Note what a run covers and what it costs, so that later runs choose something else."""
+        spec = run.spec
+        state = self._state
+        self._runs_by_workload[spec.workload, saturates(spec)] += 1
         state.workloads[run.recipe].append(spec.workload)
         state.variants.update(spec.disturbances(), first_pass.aimed_variants(self.space, spec))
         state.spent_s[run.recipe] += self.expected_s(spec)
-        if saturates(spec):
-            state.spent_s[run.recipe] += spec.time_limit * (self.clusters.limit - 1)
+        if saturates(spec):  # Its main phase takes the CPU time of all other clusters too.
+            other_clusters = self.clusters.limit - 1
+            state.spent_s[run.recipe] += spec.time_limit * other_clusters
         if run.recipe == first_pass.RECIPE:
-            self._pass.begin(run.number)
+            self._first_pass.begin(run.number)
         elif run.recipe == pairs.RECIPE:
             state.pairs.update(pairs.planned_in(self.space, spec))
         elif run.recipe == LONGER:
@@ -183,33 +216,36 @@ class RealScheduler(Scheduler):
 
     def _completed(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
         """Choose a new run's keys and maintenance, and give it the time that the system needs."""
-        spec = load.contended(spec, self._seed, self._turns[spec.workload, saturates(spec)])
+        earlier_runs = self._runs_by_workload[spec.workload, saturates(spec)]
+        spec = load.contended(spec, self._seed, earlier_runs)
         spec = guest_runs.paced(self.space, spec)
-        if not any(
-            map(is_upgrade, spec.disturbances())
-        ):  # else load runs and sweeps would test the old version
+        has_upgrade = any(is_upgrade(name) for name in spec.disturbances())
+        if not has_upgrade:  # Without this, load runs and sweeps would test the old version.
             spec = replace(spec, upgrade_from=None)
         spec = self._maintenance.added_to(spec, recipe, self.space)
-        if not self._risky.slow.isdisjoint(families(spec)):
+        may_start_slowly = not self._risky.slow.isdisjoint(families(spec))
+        if may_start_slowly:
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
-        is_brief = recipe in (load.LOAD, first_pass.RECIPE)
-        return Generated(recipe, self._long_enough(spec, 0.0 if is_brief else room_s))
+        must_stay_brief = recipe in (load.LOAD, first_pass.RECIPE)
+        within_s = 0.0 if must_stay_brief else room_s
+        return Generated(recipe, self._long_enough(spec, within_s))
 
     def _remaining_trials(self, search_s: float) -> Batch:
-        """Return the job that tries the pending workloads."""
+        """Return the job that tries the pending workloads, which are then no longer pending."""
         trials = self._trials
         self._trials = replace(trials, pending=[])
-        trials.left_out = {}  # they have been reported
+        trials.left_out = {}  # These workloads have already been reported.
         base = self.space.base
-        return Batch("trials", partial(try_pending, base, trials, search_s, self.clusters.wait_s()), base)
+        try_workloads = partial(try_pending, base, trials, search_s, self.clusters.wait_s())
+        return Batch("trials", try_workloads, base)
 
     def _large_value_trial(self, search_s: float) -> Batch:
+        """Return the job that tries whether the system stores large values, which is then no longer pending."""
         within_s = min(self._large_values_s, search_s)
         self._large_values_s = 0.0
         base = self.space.base
-        return Batch(
-            LARGE_VALUES, partial(large_value_trial.obstacle, base, within_s, self._trials.start_s), base
-        )
+        try_large_values = partial(large_value_trial.obstacle, base, within_s, self._trials.start_s)
+        return Batch(LARGE_VALUES, try_large_values, base)
 
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
         """Extend a run until its locks and leases can expire, as far as ``within_s`` allows.
@@ -221,57 +257,69 @@ class RealScheduler(Scheduler):
         spec = with_granted_ttl(spec, expiry)
         if "time_limit" in self.space.stated:
             return spec
-        room_s = round(spec.time_limit + within_s - self.expected_s(spec), 3)
-        return replace(spec, time_limit=max(spec.time_limit, min(needed_s(spec, expiry), room_s)))
+        longest_s = round(spec.time_limit + within_s - self.expected_s(spec), 3)
+        extended_s = min(needed_s(spec, expiry), longest_s)
+        return replace(spec, time_limit=max(spec.time_limit, extended_s))
 
     def expected_s(self, spec: RunSpec) -> float:
         if spec.traits.is_guest:
-            return self._guest.expected_s(guest_runs.paced(self.space, spec))
-        guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
-        return self._main_s(spec) + median(self._overheads_s or [guess_s])
+            return self._guest_speed.expected_s(guest_runs.paced(self.space, spec))
+        if self._overheads_s:
+            overhead_s = median(self._overheads_s)
+        else:
+            overhead_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
+        return self._main_phase_s(spec) + overhead_s
 
-    def _main_s(self, spec: RunSpec) -> float:
+    def _main_phase_s(self, spec: RunSpec) -> float:
         """Return how long the main phase of a run should take."""
         return spec.time_limit + first_pass.waiting_s(spec)
 
     def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
         super().attempt_ended(job, result, shared=shared)
         if isinstance(result, JobError) and result.at_start:
-            return self._excuse(job, result, shared)
+            return self._handle_failed_start(job, result, shared)
         self._risky.started(job.planned)
-        if isinstance(result, Entry) and not job.spec.simulated:  # a known failure may be simulated
-            self._overheads_s.append(max(0.0, result.elapsed_s - self._main_s(job.spec)))
-            self._guest.observe(job.spec, result.elapsed_s)
+        if isinstance(result, Entry) and not job.spec.simulated:  # A known failure may be simulated.
+            self._overheads_s.append(max(0.0, result.elapsed_s - self._main_phase_s(job.spec)))
+            self._guest_speed.observe(job.spec, result.elapsed_s)
             self._learn_expiry(job)
         return ""
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
-        self._pass.end(entry)
-        if entry.use and not saturates(job.spec):  # that was counted when it began
+        self._first_pass.end(entry)
+        if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
             self._state.spent_s[job.planned.recipe] += self.clusters.displaced_s(entry.use)
-        effective = [name for name, faults in entry.shapes.items() if faults.effective]
+        effective_variants = [variant for variant, faults in entry.shapes.items() if faults.effective]
         aimed = first_pass.aimed_variants(self.space, job.spec)
-        effective += [name for name, variant in aimed.items() if variant in effective]
-        self._state.count_variants([*job.spec.disturbances(), *aimed], effective)
+        effective_aimed = [name for name, variant in aimed.items() if variant in effective_variants]
+        self._state.count_variants(
+            planned=[*job.spec.disturbances(), *aimed], effective=[*effective_variants, *effective_aimed]
+        )
         return super().run_ended(job, entry)
 
     def _learn_expiry(self, job: Job) -> None:
         """Note how long a run's locks and leases lasted. If the run was too short for them, a longer one follows."""
         spec = job.spec
-        before = self._state.expiries.get(spec.workload, Expiry())
-        with suppress(OSError, ValueError):  # a run that ended with an error may have no history
-            now = before.updated(read(Path(job.folder) / "history.jsonl"))
-            self._state.expiries[spec.workload] = now
-            wanted_s = TOO_SHORT * max(spec.time_limit, needed_s(spec, before))
-            if "time_limit" not in self.space.stated and needed_s(spec, now) > wanted_s:
+        old_expiry = self._state.expiries.get(spec.workload, Expiry())
+        with suppress(OSError, ValueError):  # A run that ended with an error may have no history.
+            history = read(Path(job.folder) / "history.jsonl")
+            new_expiry = old_expiry.updated(history)
+            self._state.expiries[spec.workload] = new_expiry
+            assumed_s = max(spec.time_limit, needed_s(spec, old_expiry))
+            may_extend = "time_limit" not in self.space.stated
+            if may_extend and needed_s(spec, new_expiry) > TOO_SHORT * assumed_s:
                 self._state.too_short.append(spec.workload)
 
-    def _excuse(self, job: Job, failure: JobError, shared: bool) -> str:
+    def _handle_failed_start(self, job: Job, failure: JobError, shared: bool) -> str:
+        """If one of a run's fault types may have kept the cluster from starting, take the run back.
+
+        Return what the hunt does about that fault type, or an empty string if none explains the failure.
+        """
         family = self._risky.drop(job.planned, failure, shared=shared)
         if family is None:
             return ""
         self._long_begun -= 1
-        self._pass.put_back(job.planned.number, dropped=self._risky.dropped)
+        self._first_pass.put_back(job.planned.number, dropped=self._risky.dropped)
         if family not in self._risky.dropped:
             return f"the cluster did not start with {family} faults enabled; the next try has more time"
         return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
@@ -284,8 +332,8 @@ class RealScheduler(Scheduler):
         assert isinstance(result, Trials)
         served = [name for name in workloads.names() if name in result.served]
         self.space = replace(self.space, workloads=served)
-        self._pass.add_workloads(self.space)
-        self._untried = result.pending
+        self._first_pass.add_workloads(self.space)
+        self._untried_workloads = result.pending
         self._trials.latency_s = result.latency_s
         self._state.expiries = result.expiries | self._state.expiries
         for line in trial_lines(replace(result, pending=[])):
@@ -293,11 +341,15 @@ class RealScheduler(Scheduler):
         self._follow(result.observed_failures)
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
-        space = replace(self.space, workloads=[*self.space.workloads, *self._untried])
-        found = tried(space, runs, self.short, self._risky.dropped)
-        found.points = sweeps.coverage(space, self.directory)
-        if (left := self._pass.unfinished) and not self.has_failed and self._bounds.runs is None:
-            specs = [first_pass.spec_of(self.space, run, self._seed) for run in left]
-            total = self._pass.tried + sum(len(run.faults) for run in left)
-            found.first_pass = FirstPass(self._pass.tried, total, self._needed_minutes(specs))
-        return found
+        space = replace(self.space, workloads=[*self.space.workloads, *self._untried_workloads])
+        coverage = tried(space, runs, self.short, self._risky.dropped)
+        coverage.points = sweeps.coverage(space, self.directory)
+        unfinished = self._first_pass.unfinished
+        is_limited_by_time = self._bounds.runs is None
+        if unfinished and is_limited_by_time and not self.has_failed:
+            specs = [first_pass.spec_of(self.space, run, self._seed) for run in unfinished]
+            tried_faults = self._first_pass.tried
+            untried_faults = sum(len(run.faults) for run in unfinished)
+            minutes = self._needed_minutes(specs)
+            coverage.first_pass = FirstPass(tried_faults, tried_faults + untried_faults, minutes)
+        return coverage

@@ -1,11 +1,13 @@
 """The recipes of a hunt on real clusters.
 
-Such runs are too few to leave to chance, and differ much in length. A recipe's share is therefore one of time: it is
-due while it has had no more than that share of the time of itself and the recipes below it.
+Such runs are too few to leave to chance, and differ much in length. A recipe's share is therefore a share of time:
+the recipe is due while it has had no more than that share of the time spent on it and the recipes below it.
+The tables are at the end of this file.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
@@ -26,24 +28,38 @@ from harness.hunting.search_space.workload_ranking import isolating, telling
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
-LONGER, VARIANTS, FAULTS = "longer", "variants", "faults"
+LONGER = "longer"
+"""This recipe repeats a workload whose last run ended before its locks or leases could expire."""
+VARIANTS = "variants"
+"""This recipe tries the fault variants that no run has had yet."""
+FAULTS = "faults"
+"""This recipe gives random runs, and takes the time that the others leave."""
 PAIRS_AFTER = 2
-"""how many runs of the first pass begin before the first pairs, if the hunt has time to spare"""
+"""If the hunt has time to spare, pairs of faults begin after this many runs of the first pass."""
 ISOLATION_ONE_IN = 3
-"""while other workloads await their first load run, one load run in this many still tests isolation"""
+"""While other workloads await their first load run, one load run in this many still tests isolation."""
 
 
 def due_runs(recipes: Sequence[Recipe], draft: Draft) -> Iterator[Generated]:
     """Yield a run of each recipe that applies and is due. The scheduler takes the first that can begin."""
-    spent_s = draft.hunt.spent_s
     for position, recipe in enumerate(recipes):
-        if not recipe.is_possible(draft):
+        recipes_below = recipes[position + 1 :]
+        if not recipe.is_possible(draft) or not _is_due(recipe, recipes_below, draft):
             continue
-        share_ppm = recipe.share_in(draft)
-        shared_s = sum(spent_s[other.name] for other in recipes[position:])
-        is_due = share_ppm is None or (share_ppm > 0 and spent_s[recipe.name] <= shared_s * share_ppm / 1e6)
-        if is_due and (spec := recipe.build(draft, recipe.draws(draft))):
+        spec = recipe.build(draft, recipe.draws(draft))
+        if spec is not None:
             yield Generated(recipe.name, spec)
+
+
+def _is_due(recipe: Recipe, recipes_below: Sequence[Recipe], draft: Draft) -> bool:
+    """Return whether a recipe has had no more than its share of the time. One without a share is always due."""
+    share_ppm = recipe.share_in(draft)
+    if share_ppm is None:
+        return True
+    spent_s = draft.hunt.spent_s
+    total_s = sum(spent_s[sharing.name] for sharing in (recipe, *recipes_below))
+    allowed_s = total_s * share_ppm / 1e6
+    return share_ppm > 0 and spent_s[recipe.name] <= allowed_s
 
 
 def after_first_pass(draft: Draft) -> bool:
@@ -52,13 +68,13 @@ def after_first_pass(draft: Draft) -> bool:
 
 
 def _may_load(draft: Draft) -> bool:
-    space, hunt = draft.space, draft.hunt
+    hunt = draft.hunt
     has_room = not hunt.is_saturated and hunt.runs[load.LOAD] < hunt.load_runs_max
-    return has_room and load.is_possible(space) and not space.nemesis
+    return has_room and load.is_possible(draft.space) and not draft.space.nemesis
 
 
-def _unloaded(draft: Draft) -> list[str]:
-    """Return the workloads that have had no load run, the most telling first."""
+def _workloads_without_load_run(draft: Draft) -> list[str]:
+    """Return the workloads that have had no load run. Those that test isolation come first, then the most telling."""
     names = draft.space.workloads
     ordered = dict.fromkeys((*isolating(names), *telling(names), *names))
     return [name for name in ordered if name not in draft.hunt.workloads[load.LOAD]]
@@ -67,52 +83,67 @@ def _unloaded(draft: Draft) -> list[str]:
 def _load_share_ppm(draft: Draft) -> int:
     if isolating(draft.space.workloads):
         return 400_000
-    return 300_000 if _unloaded(draft) else 100_000
+    return 300_000 if _workloads_without_load_run(draft) else 100_000
 
 
-def _load(draft: Draft, _: Stream) -> RunSpec:
-    """Return a brief load run of each workload, and longer ones of those that test isolation, or else tell most."""
-    space, seed, number = draft.space, draft.streams.seed, draft.hunt.runs[load.LOAD]
-    transactional, unloaded = isolating(space.workloads), _unloaded(draft)
-    if unloaded and (number % ISOLATION_ONE_IN or not transactional):
-        return load.load_run(space, seed, unloaded[0], load.FIRST_S)
-    rotation = [*transactional[:1], *transactional[:1], *transactional] or telling(space.workloads)
-    earlier = draft.hunt.workloads[load.LOAD]
-    workload = min(rotation, key=lambda name: earlier.count(name) / rotation.count(name))
-    return load.load_run(space, seed, workload, load.LATER_S)
+def _load_run(draft: Draft, _: Stream) -> RunSpec:
+    """Return the next load run. Each workload gets a brief one, and the best workloads also get longer ones."""
+    space = draft.space
+    seed = draft.streams.seed
+    transactional = isolating(space.workloads)
+    awaiting_first_run = _workloads_without_load_run(draft)
+    is_turn_of_isolation = bool(transactional) and draft.hunt.runs[load.LOAD] % ISOLATION_ONE_IN == 0
+    if awaiting_first_run and not is_turn_of_isolation:
+        return load.load_run(space, seed, awaiting_first_run[0], load.FIRST_S)
+
+    if transactional:
+        weights = Counter(transactional)
+        weights[transactional[0]] += 2  # The best one gets three times as many runs as each other one.
+    else:
+        weights = Counter(telling(space.workloads))
+    earlier_workloads = draft.hunt.workloads[load.LOAD]
+    furthest_behind = min(weights, key=lambda name: earlier_workloads.count(name) / weights[name])
+    return load.load_run(space, seed, furthest_behind, load.LATER_S)
 
 
-def _first_pass(draft: Draft, _: Stream) -> RunSpec:
+def _first_pass_is_waiting(draft: Draft) -> bool:
+    return not after_first_pass(draft)
+
+
+def _first_pass_run(draft: Draft, _: Stream) -> RunSpec:
     return first_pass.spec_of(draft.space, draft.hunt.waiting[0], draft.streams.seed)
 
 
-def _longer(draft: Draft, _: Stream) -> RunSpec:
+def _had_too_short_run(draft: Draft) -> bool:
+    return bool(draft.hunt.too_short)
+
+
+def _longer_run(draft: Draft, _: Stream) -> RunSpec:
     """Return a run of a workload whose last run was too short. The scheduler gives it the time that it needs."""
-    return drawn(replace(draft.space, workloads=draft.hunt.too_short[:1]), draft.streams.seed)
+    space_of_workload = replace(draft.space, workloads=draft.hunt.too_short[:1])
+    return drawn(space_of_workload, draft.streams.seed)
 
 
 def _may_sweep(draft: Draft, variant: str = sweeps.KILLS) -> bool:
     return after_first_pass(draft) and draft.space.has(variant) and not draft.space.nemesis
 
 
-def _sweep(draft: Draft, _: Stream) -> RunSpec:
-    """Return a sweep over crash points. It is shortened to end in time."""
+def _sweep_run(draft: Draft, _: Stream) -> RunSpec:
+    """Return a sweep over crash points. It is shortened to end at least a second before the hunt does."""
     hunt = draft.hunt
-    power = "power-loss" not in hunt.barred | hunt.unproven
-    spec = sweeps.sweep_run(draft.space, draft.streams.seed, hunt.runs[sweeps.SWEEP], power=power)
-    fitting_s = spec.time_limit + min(0.0, hunt.spare_s(spec) - 1)
-    return draft.space.unless_stated(spec, time_limit=max(sweeps.LAST_S, round(fitting_s)))
+    may_cut_power = "power-loss" not in hunt.barred and "power-loss" not in hunt.unproven
+    spec = sweeps.sweep_run(draft.space, draft.streams.seed, hunt.runs[sweeps.SWEEP], power=may_cut_power)
+    excess_s = max(0.0, 1 - hunt.spare_s(spec))
+    fitting_s = round(spec.time_limit - excess_s)
+    return draft.space.unless_stated(spec, time_limit=max(sweeps.LAST_S, fitting_s))
 
 
 def _may_hold(draft: Draft) -> bool:
-    return (
-        _may_sweep(draft, sweeps.HOLDS)
-        and not draft.hunt.is_saturated
-        and draft.space.base.traits.can_bear_load
-    )
+    may_add_load = not draft.hunt.is_saturated and draft.space.base.traits.can_bear_load
+    return _may_sweep(draft, sweeps.HOLDS) and may_add_load
 
 
-def _holds(draft: Draft, _: Stream) -> RunSpec:
+def _holds_run(draft: Draft, _: Stream) -> RunSpec:
     return sweeps.holds_run(draft.space, draft.streams.seed, draft.hunt.runs[sweeps.HOLD_SWEEP])
 
 
@@ -134,43 +165,59 @@ def _may_wait_long(draft: Draft) -> bool:
 
 def _may_pair(draft: Draft) -> bool:
     hunt = draft.hunt
-    return after_first_pass(draft) or (hunt.has_spare_time and hunt.runs[first_pass.RECIPE] >= PAIRS_AFTER)
+    fits_beside_first_pass = hunt.has_spare_time and hunt.runs[first_pass.RECIPE] >= PAIRS_AFTER
+    return after_first_pass(draft) or fits_beside_first_pass
 
 
 def _may_vary(draft: Draft) -> bool:
     return after_first_pass(draft) and not draft.space.nemesis
 
 
-def _variants(draft: Draft, draws: Stream) -> RunSpec | None:
-    has_tried_all = draft.hunt.variants.issuperset(first_pass.sharing_variants(draft.space))
-    if has_tried_all and (long := first_pass.long_run(draft.space, draft.hunt.variants)):
-        return first_pass.spec_of(draft.space, long, draft.streams.seed)
-    run = first_pass.untried_run(draft.space, draft.hunt.variants, draws)
-    if run is None:
+def _variants_run(draft: Draft, draws: Stream) -> RunSpec | None:
+    """Return a run of untried fault variants, if any are left.
+
+    Once all variants that can share a run have been tried, types that have had only brief faults get long ones.
+    """
+    space = draft.space
+    seed = draft.streams.seed
+    tried_variants = draft.hunt.variants
+    if tried_variants.issuperset(first_pass.sharing_variants(space)):
+        long_run = first_pass.long_run(space, tried_variants)
+        if long_run is not None:
+            return first_pass.spec_of(space, long_run, seed)
+    untried_run = first_pass.untried_run(space, tried_variants, draws)
+    if untried_run is None:
         return None
-    return first_pass.paced(draft.space, first_pass.spec_of(draft.space, run, draft.streams.seed), draws)
+    spec = first_pass.spec_of(space, untried_run, seed)
+    return first_pass.paced(space, spec, draws)
 
 
-def _faults(draft: Draft, _: Stream) -> RunSpec:
+def _random_run(draft: Draft, _: Stream) -> RunSpec:
+    """Return the seed's random run. Some of these runs get a heavy load."""
     is_heavy = load.is_possible(draft.space) and draft.hunt.runs[FAULTS] % load.HEAVY_ONE_IN == 0
     return load.heavy(draft.space, draft.usual) if is_heavy else draft.usual
 
 
+# The columns are: name, builder of a run, share of the time in ppm, condition, and the fields that it must set.
 _FIRST = (
-    Recipe(load.LOAD, _load, _load_share_ppm, _may_load),
+    Recipe(load.LOAD, _load_run, _load_share_ppm, _may_load),
     Recipe(pairs.RECIPE, pairs.paired_run, 300_000, _may_pair, pairs.SETS),
-    Recipe(first_pass.RECIPE, _first_pass, applies=lambda draft: not after_first_pass(draft)),
+    Recipe(first_pass.RECIPE, _first_pass_run, applies=_first_pass_is_waiting),
 )
 _LATER = (
     Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
-    Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
+    Recipe(LONGER, _longer_run, applies=_had_too_short_run),
     Recipe(guest_runs.RECIPE, guest_runs.long_outage_run, 200_000, _may_wait_long, guest_runs.SETS),
     Recipe(bare_quorums.RECIPE, bare_quorums.handover_run, 500_000, _may_hand_over),
-    Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
-    Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),
+    Recipe(sweeps.SWEEP, _sweep_run, 400_000, _may_sweep),
+    Recipe(sweeps.HOLD_SWEEP, _holds_run, 330_000, _may_hold),
     Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),
-    Recipe(FAULTS, _faults),
+    Recipe(FAULTS, _random_run),
 )
 RECIPES = (*_FIRST, *_LATER)
-OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants, 400_000, _may_vary), *_LATER)
-"""A change may break the handling of any fault, and random runs reach few variants within a gate's budget."""
+"""A hunt outside a gate has these recipes."""
+OF_A_GATE = (*_FIRST, Recipe(VARIANTS, _variants_run, 400_000, _may_vary), *_LATER)
+"""A gate's hunt also tries each fault variant.
+
+A change may break the handling of any fault, and random runs reach few variants within a gate's budget.
+"""
