@@ -1,4 +1,4 @@
-"""Executes the gate's own runs on real clusters, in pairs, and keeps the time."""
+"""Executes the gate's own runs on real clusters, usually in pairs, and cuts them off when the time is up."""
 
 from __future__ import annotations
 
@@ -47,9 +47,11 @@ from harness.storage import node_data
 from nemeses.schedule import Schedule
 
 NO_START = "startup:failed"
-"""stands for an anomaly if the cluster did not start"""
+"""A run has this anomaly if its cluster did not start."""
 RATE_MAX = 100.0
+"""A plain run sends at most this many requests per second."""
 PAIR = 2
+"""A comparison needs this many clusters, one for each version."""
 CLUSTERS_MAX = 10
 """A question usually has at most this many clusters, which hold the five pairs that can attribute a failure."""
 GAP_SHARE = 0.05
@@ -65,7 +67,7 @@ class RealRun(ObservedRun):
     figures: Mapping[str, float] = field(default_factory=dict)
     entry: Entry | None = None
     client_files: frozenset[Path] = frozenset()
-    """what its worker has imported or opened"""
+    """The run's worker has imported or opened these files."""
 
     @property
     def is_valid(self) -> bool:
@@ -77,11 +79,10 @@ class RealRun(ObservedRun):
         directory = parent / entry.folder
         spec, _ = load_spec(directory)
         is_starved = is_doubtful(entry, spec)
-        if spec.heal == "all":  # else the seed has to give the schedule
-            spec = replace(
-                spec, nemesis=[], swarm=0, faults=list(Schedule.load(directory / SCHEDULE_FILE).faults)
-            )
-        anomalies = sorted(entry.anomalies, key=lambda signature: signature != entry.sign)
+        if spec.heal == "all":  # Otherwise only the seed can reproduce the schedule.
+            schedule = Schedule.load(directory / SCHEDULE_FILE)
+            spec = replace(spec, nemesis=[], swarm=0, faults=list(schedule.faults))
+        worst_first = sorted(entry.anomalies, key=lambda signature: signature != entry.sign)
         results: Sequence[Result] = ()
         if entry.verdict != "valid":
             with suppress(UsageError):
@@ -89,7 +90,7 @@ class RealRun(ObservedRun):
         return cls(
             spec,
             directory,
-            anomalies=anomalies if entry.verdict == "invalid" else (),
+            anomalies=worst_first if entry.verdict == "invalid" else (),
             unknown=entry.brief if entry.verdict == "unknown" else "",
             why=entry.why,
             side_effects=[signature for failure in entry.failures for signature in failure.also],
@@ -103,10 +104,16 @@ class RealRun(ObservedRun):
 
 
 def _is_checked(entry: Entry, results: Sequence[Result]) -> bool:
-    """A node that rightly exits under an injected error masks the later faults, and serves too few requests."""
-    lacking = {result.checker for result in results if result.verdict != "valid"}
+    """Return whether a run under a fault lacks a verdict only because it did less than was planned.
+
+    That happens if a node rightly exits under an injected error: it masks the later faults, and serves too few
+    requests.
+    """
+    unsatisfied_checkers = {result.checker for result in results if result.verdict != "valid"}
     had_fault = any(faults.effective for faults in entry.bite.values())
-    return had_fault and bool(lacking) and lacking <= {FaultEffect.name, Stats.name}
+    if not had_fault or not unsatisfied_checkers:
+        return False
+    return unsatisfied_checkers <= {FaultEffect.name, Stats.name}
 
 
 def _were_crowded(ended: Sequence[ObservedRun]) -> bool:
@@ -122,61 +129,72 @@ def _were_crowded(ended: Sequence[ObservedRun]) -> bool:
 
 
 class Workers(LocalPool):
-    """Observes the files of the client. The base's own client gets other workers, because modules stay imported."""
+    """The processes that execute runs, and note which files the client uses in them.
+
+    The base's own client gets separate workers, because a module stays imported once a worker has used it.
+    """
 
     def __init__(self, runs: int) -> None:
         server = warm_server()
         super().__init__(runs, server)
         self.base_client = ""
+        """This is the base's own client file. It is empty if both versions use the same client."""
         self.search_path: Sequence[str] = ()
-        """from where that client imports"""
+        """The base's own client imports from these directories."""
         self.client_files: dict[str, frozenset[Path]] = {}
-        """the name of a job that has ended -> what its worker has read"""
+        """This maps the name of each job that has ended to the files that its worker has read."""
         self.remote: CopyPool | None = None
-        """the Dask workers, once they have both versions"""
-        self._of_base = LocalPool(runs, server)
+        """These are the Dask workers, once they have both versions."""
+        self._base_pool = LocalPool(runs, server)
 
     def __exit__(self, *error: object) -> None:
-        self._of_base.__exit__(*error)
+        self._base_pool.__exit__(*error)
         super().__exit__(*error)
 
     def interrupt(self) -> None:
         if self.remote:
             self.remote.interrupt()
-        self._of_base.interrupt()
+        self._base_pool.interrupt()
         super().interrupt()
 
     def begin(self, job: Job | Batch) -> Future[Any]:
         assert isinstance(job, Job)
+        execute = partial(attempt, job)
         if job.spec.system == self.base_client:
-            return self._of_base.begin(
-                Batch(job.name, partial(observed, self.search_path, partial(attempt, job)), job.spec)
-            )
-        return super().begin(Batch(job.name, partial(observed, (), partial(attempt, job)), job.spec))
+            base_batch = Batch(job.name, partial(observed, self.search_path, execute), job.spec)
+            return self._base_pool.begin(base_batch)
+        batch = Batch(job.name, partial(observed, (), execute), job.spec)
+        return super().begin(batch)
 
     def together(self, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
         """Execute runs on one machine, and at the same time if the pool has room."""
-        outcomes = self.remote.together(list(map(self._task, jobs)), self.capacity()) if self.remote else None
-        if outcomes is None:
+        remote_outcomes = None
+        if self.remote:
+            tasks = [self._remote_task(job) for job in jobs]
+            remote_outcomes = self.remote.together(tasks, self.capacity())
+        if remote_outcomes is None:
             return results_by_name(self, jobs)
         ended = {}
-        for job, (result, files) in zip(jobs, outcomes, strict=True):
-            ended[job.name], self.client_files[job.name] = with_report(job, result), files
+        for job, (result, files) in zip(jobs, remote_outcomes, strict=True):
+            ended[job.name] = with_report(job, result)
+            self.client_files[job.name] = files
         return ended
 
-    def _task(self, job: Job) -> Task:
+    def _remote_task(self, job: Job) -> Task:
         if job.spec.system != self.base_client:
             return Task(job, partial(observed, ()))
-        # Another machine has its own Python and libraries.
-        return Task(job, partial(observed, [one for one in self.search_path if one not in sys.path]), "base")
+        # Another machine has its own Python and libraries, so it gets only the base's own directories.
+        base_directories = [directory for directory in self.search_path if directory not in sys.path]
+        return Task(job, partial(observed, base_directories), "base")
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
-        result, self.client_files[job.name] = future.result()
+        result, files = future.result()
+        self.client_files[job.name] = files
         return result
 
 
 class Runs:
-    """Keeps the runs in ``directory``. Each is cut off at the monotonic time ``until``.
+    """Executes runs, and stores them in ``directory``. Each is cut off at the monotonic time ``until``.
 
     Several threads may execute runs, which share the ``machine`` with the hunt.
     """
@@ -187,9 +205,11 @@ class Runs:
         self.ended: list[RealRun] = []
         self.pool = pool
         self._directory = directory
-        self._numbers = count(1)
+        self._call_numbers = count(1)
+        """Each call of ``execute`` takes a number, with which the names of its runs begin."""
         self._starting = Lock()
         self._next_start = 0.0
+        """The next group of runs may start at this monotonic time."""
 
     def has_time(self) -> bool:
         return time.monotonic() < self.until and not self.machine.is_closed
@@ -214,16 +234,18 @@ class Runs:
         The first of the runs is the one whose failure is being repeated.
         """
         uses = [run.entry.use for run in ended if isinstance(run, RealRun) and run.entry and run.entry.use]
-        if len(uses) < len(ended) or _were_crowded(ended):
+        has_unmeasured_run = len(uses) < len(ended)
+        if has_unmeasured_run or _were_crowded(ended):
             return 1
         # Failed nodes often spin, so the use of failed runs counts only if no run has passed.
         uses_of_passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
         heaviest = max(uses_of_passed or uses, key=lambda use: use.load)
         clusters = SideBySide(None, heaviest).by_resources
-        if not saturates(ended[0].spec):
+        repeated_run = ended[0]
+        if not saturates(repeated_run.spec):
             if not uses_of_passed:
                 clusters = max(clusters, 2 * PAIR)
-            if ended[0].is_definite:  # Such a failure shows on a busy machine too.
+            if repeated_run.is_definite:  # Such a failure shows on a busy machine too.
                 clusters *= 2
         clusters = min(clusters, self.pool.capacity(), self.machine.capacity)
         return max(1, clusters // PAIR)
@@ -231,58 +253,72 @@ class Runs:
     def execute(
         self, specs: Mapping[str, RunSpec], at_once: int = PAIR, together: int = PAIR
     ) -> list[RealRun]:
-        """Execute the named runs side by side, in groups that start ``together`` and take turns at who is first."""
-        number = next(self._numbers)
-        named = {f"{number:03d}-{name}": spec for name, spec in specs.items()}
-        order = list(named.items())[:: -1 if number % 2 else 1]
-        groups = [dict(order[first : first + together]) for first in range(0, len(order), together)]
-        ended: dict[str, Entry | JobError] = {}
-        with (
-            ThreadPoolExecutor(max(1, at_once // together), "splitbrain-group") as threads,
-            self.stopping_on_error(),
-        ):
-            for some in threads.map(self._group, groups):
-                ended |= some
-        found = [self._run(name, spec, ended[name]) for name, spec in named.items()]
-        self.ended += found
-        return found
+        """Execute the named runs, and return them in the same order.
 
-    def _group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | JobError]:
-        with self.machine.guest(min(len(specs), self.pool.capacity())):
+        They start in groups of ``together``, and about ``at_once`` of them run at a time. Every other call starts
+        them in reverse order, so that neither version always starts first.
+        """
+        call_number = next(self._call_numbers)
+        spec_by_name = {f"{call_number:03d}-{name}": spec for name, spec in specs.items()}
+        start_order = list(spec_by_name.items())
+        if call_number % 2 == 1:
+            start_order.reverse()
+        groups = [dict(start_order[first : first + together]) for first in range(0, len(specs), together)]
+        groups_at_once = max(1, at_once // together)
+
+        result_by_name: dict[str, Entry | JobError] = {}
+        with ThreadPoolExecutor(groups_at_once, "splitbrain-group") as threads, self.stopping_on_error():
+            for results_of_group in threads.map(self._execute_group, groups):
+                result_by_name |= results_of_group
+        runs = [self._collect_run(name, spec, result_by_name[name]) for name, spec in spec_by_name.items()]
+        self.ended += runs
+        return runs
+
+    def _execute_group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | JobError]:
+        """Wait until the machine has room for a group of runs, and execute them together."""
+        clusters = min(len(specs), self.pool.capacity())
+        with self.machine.guest(clusters):
             if self.machine.is_closed:
                 return dict.fromkeys(specs, JobError("the gate ended before this run", "", cut_off=True))
-            delay_s = self._turn_s(sum(spec.time_limit for spec in specs.values()))
-            return self.pool.together([self._job(name, spec, delay_s) for name, spec in specs.items()])
+            total_length_s = sum(spec.time_limit for spec in specs.values())
+            delay_s = self._book_start(total_length_s)
+            jobs = [self._job(name, spec, delay_s) for name, spec in specs.items()]
+            return self.pool.together(jobs)
 
-    def _turn_s(self, length_s: float) -> float:
-        """Return how long a group must wait, whose runs last ``length_s`` together.
+    def _book_start(self, total_length_s: float) -> float:
+        """Give a group of runs the next free time to start, and return how many seconds it must wait for that.
 
-        Starts need the most CPU time, so they follow each other.
+        A cluster needs the most CPU time while it starts, so the groups start one after another.
         """
+        gap_s = min(max(GAP_S), GAP_SHARE * total_length_s)
         with self._starting:
             now = time.monotonic()
             start = max(now, self._next_start)
-            self._next_start = start + min(max(GAP_S), GAP_SHARE * length_s)
+            self._next_start = start + gap_s
         return start - now
 
     def _job(self, name: str, spec: RunSpec, delay_s: float) -> Job:
         within_s = self.until - time.monotonic()
         return standalone_job(spec, self._directory, name, delay_s=delay_s, within_s=within_s)
 
-    def _run(self, name: str, spec: RunSpec, result: Entry | JobError) -> RealRun:
+    def _collect_run(self, name: str, spec: RunSpec, result: Entry | JobError) -> RealRun:
+        """Delete the node data of a run that has ended, and return what the run has shown."""
         directory = self._directory / name
         node_data.delete(directory)
         if isinstance(result, Entry):
             run = RealRun.of(result, self._directory)
         elif result.at_start:
-            run = RealRun(spec, directory, [NO_START], why=result.message)
+            run = RealRun(spec, directory, anomalies=[NO_START], why=result.message)
         else:
             run = RealRun(spec, directory, unknown=result.message, why=result.message)
-        return with_fields(run, client_files=self.pool.client_files.pop(name, frozenset()))
+        client_files = self.pool.client_files.pop(name, frozenset())
+        return with_fields(run, client_files=client_files)
 
 
 def plain_run(space: SearchSpace, seed: int, time_limit: float) -> RunSpec:
     """Return a run of the most telling workload without faults, at a pace that two clusters at once can keep."""
-    base = replace(space.base, seed=seed, workload=telling(space.workloads)[0])
-    nodes = max(trial_nodes(base), min(base.nodes, space.system.nodes_min))
-    return space.unless_stated(base, nodes=nodes, rate=min(base.rate, RATE_MAX), time_limit=time_limit)
+    best_workload = telling(space.workloads)[0]
+    spec = replace(space.base, seed=seed, workload=best_workload)
+    fewest_nodes = min(spec.nodes, space.system.nodes_min)
+    nodes = max(trial_nodes(spec), fewest_nodes)
+    return space.unless_stated(spec, nodes=nodes, rate=min(spec.rate, RATE_MAX), time_limit=time_limit)
