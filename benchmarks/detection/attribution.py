@@ -18,6 +18,7 @@ from harness.errors import VERDICT_CODES
 from harness.gating.answers import Answer
 from harness.gating.attribution import FailureCase
 from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.versions.subject import Subject
 from harness.planning.spec import RunSpec
@@ -99,7 +100,7 @@ def exit_code(situation: Situation, draws: np.random.Generator) -> int:
         if not any(case.is_new for case in cases):
             cases += attribution.examine(RealRun(SPEC, anomalies=[SIGN], is_doubtful=situation.is_starved))
     answer = Answer(summary="")
-    attribution.report(cases, answer)
+    report_cases(attribution, cases, answer)
     return VERDICT_CODES[answer.verdict]
 
 

@@ -25,21 +25,29 @@ from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import count, listing
 
-BASE, CHANGE, MIXED = "base", "change", "mixed"
-ALONE, UPGRADING = (BASE, CHANGE), (BASE, CHANGE, MIXED)
-"""the arms of an experiment, of which the last has failed"""
+BASE = "base"
+CHANGE = "change"
+MIXED = "mixed"
+ALONE = (BASE, CHANGE)
+"""These arms examine a failure of the change alone. In any sequence of arms, the last is the one that has failed."""
+UPGRADING = (BASE, CHANGE, MIXED)
+"""These arms examine a failure of an upgrade, in which both versions ran together."""
 WORDS = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
+"""A finding calls the arms by these names."""
 SURE = 0.005
-"""the level of Fisher's test, which five failures against none reach"""
+"""A failure is new if Fisher's test reaches this level, as it does with five failures against none."""
 SURE_OF_RISE = SURE / 4
-"""the level if the base has failed too. Every gate may then meet the failure, and test it in many rounds"""
+"""This stricter level applies if the base has failed too, because every gate may then test the failure many times."""
 LEANING = 0.11
 """At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
 ROUNDS_TO_CLEAR = 11
-"""a failure that recurs in 30 % of its repetitions stays away from this many in 2 % of the cases"""
-CONSTANT_ROUNDS, ROUNDS_PER_PASS = 6, 4
-"""A change is not much worse if the base fails this many rounds, and so many more for each one that it passes.
-A base that fails half of its runs does that in 3 % of the cases.
+"""A failure is dismissed if this many rounds pass. That happens to one with a rate of 30 % in 2 % of the cases."""
+CONSTANT_ROUNDS = 6
+"""If the base fails this many rounds and passes none, the change cannot be much worse."""
+ROUNDS_PER_PASS = 4
+"""Each round that the base passes adds this many to ``CONSTANT_ROUNDS``.
+
+A base that fails half of its runs then seems to fail constantly in 3 % of the cases.
 """
 OLD_FAILURES = Limitation(
     Kind.OLD_FAILURES,
@@ -48,7 +56,9 @@ OLD_FAILURES = Limitation(
 )
 
 Origin = Literal["new", "mixed", "old", "starved", "undecided"]
-"""What causes a failure: the change, only both versions together, the base too, a lack of CPU; or it is not known."""
+"""A failure is caused by the change (new), only by both versions together (mixed), by the base too (old), or by a
+lack of CPU time (starved). Otherwise its origin is undecided.
+"""
 
 
 @dataclass(frozen=True)
@@ -58,19 +68,19 @@ class ObservedRun:
     spec: RunSpec
     directory: Path = Path()
     anomalies: Sequence[str] = ()
-    """as ``checker:anomaly``, the worst first"""
+    """Each anomaly is a signature of the form ``checker:anomaly``. The worst comes first."""
     unknown: str = ""
-    """why it has no verdict; empty if it has one"""
+    """This says why the run has no verdict. It is empty if the run has one."""
     why: str = ""
     side_effects: Sequence[str] = ()
-    """the anomalies that probably follow from a worse one, and so matter only if they recur"""
+    """These anomalies probably follow from a worse one, so they matter only if they recur."""
     is_doubtful: bool = False
-    """whether a lack of CPU may explain all anomalies"""
+    """This is true if a lack of CPU time may explain all anomalies."""
     failures: Sequence[Identity] = ()
     is_checked: bool = False
-    """whether the checkers accepted its history, and it has no verdict only because it did less than was planned"""
+    """This is true if the checkers accepted the history, and a verdict lacks only because the run did too little."""
     repeated_lines: frozenset[str] = frozenset()
-    """what nodes kept logging during its outage"""
+    """Nodes kept logging these lines during the run's outage."""
 
     @property
     def counts(self) -> bool:
@@ -82,37 +92,48 @@ class ObservedRun:
         """Whether its worst failure is a crash or a wrong result, which no slow machine can cause."""
         if not self.anomalies:
             return False
-        worst = self.failure(self.anomalies[0])
+        worst = self.worst_failure
         return bool(worst.crash) or not declared.of_signature(worst.sign).is_timing
+
+    @property
+    def worst_failure(self) -> Identity:
+        """The failure of its worst anomaly. Only a run with anomalies has one."""
+        return self.failure(self.anomalies[0])
 
     def failure(self, signature: str) -> Identity:
         """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
-        return Identity(
-            signature, crash=next((one.crash for one in self.failures if signature in one.signs), "")
-        )
+        for failure in self.failures:
+            if signature in failure.signs:
+                return Identity(signature, crash=failure.crash)
+        return Identity(signature)
 
     def has(self, failure: Identity) -> bool:
         """Return whether it had this failure. A crash for another reason is another failure."""
-        own = map(self.failure, self.anomalies)
-        return any(failure.matches(one) for one in own if one.crash or not failure.crash)
+        own_failures = [self.failure(signature) for signature in self.anomalies]
+        if failure.crash:
+            own_failures = [own for own in own_failures if own.crash]
+        return any(failure.matches(own) for own in own_failures)
 
 
 Round = Mapping[str, ObservedRun]
-"""one run of each arm"""
+"""A round maps each arm to its run."""
 
 
 class RoundLimits(NamedTuple):
     """How many rounds the schedule of a failed run gets."""
 
     if_known: int
-    """if the base has the failure, or a line says so"""
+    """This limit applies if the base has the failure, or a checked-in line says that it has."""
     if_unknown: int
+    """This limit applies if the base is not known to have the failure."""
     if_leaning: int
-    """if the change looks worse, or the failure has recurred and the base has never had it"""
+    """This limit applies if the change looks worse, or the failure has recurred and the base has never had it."""
 
 
 @dataclass
 class RoundTally:
+    """A number of rounds, and in how many of them each arm had one particular failure."""
+
     rounds: int = 0
     failed: Counter[str] = field(default_factory=Counter)
 
@@ -121,12 +142,14 @@ class RoundTally:
         return fisher(self.failed[BASE], self.failed[arm], (self.rounds, self.rounds))
 
     def lead(self, arm: str) -> float:
-        """Return in which share of the rounds an arm has failed more often than the base."""
+        """Return by which share of the rounds an arm has failed more often than the base."""
         return (self.failed[arm] - self.failed[BASE]) / max(1, self.rounds)
 
     def may_lean(self, arm: str) -> bool:
         """Return whether further rounds of this schedule may add to the evidence against an arm."""
-        return not self.rounds or (self.lead(arm) > 0 and not self.base_always_fails)
+        if not self.rounds:
+            return True
+        return self.lead(arm) > 0 and not self.base_always_fails
 
     @property
     def base_always_fails(self) -> bool:
@@ -142,84 +165,101 @@ class FailureCase:
     failure: Identity
     arms: Sequence[str]
     shown: dict[str, ObservedRun] = field(default_factory=dict)
-    """for each arm, its latest run with the failure"""
+    """This maps each arm to its latest run with the failure."""
     total: RoundTally = field(default_factory=RoundTally)
+    """This counts the rounds of all schedules."""
     schedules: list[RoundTally] = field(default_factory=list)
-    """the part of ``total`` that each failed run has led to, so that an old failure does not dilute a new one"""
+    """Each failed run's schedule is also counted apart, so that an old failure does not dilute a new one."""
     is_starved: bool = True
-    """whether a lack of CPU may explain each of those runs"""
+    """This is true if a lack of CPU time may explain every failed run that was examined for this case."""
     is_new: bool = False
-    """whether the change is known to cause it, alone or in an upgrade"""
+    """This is true once the change is known to cause the failure, alone or in an upgrade."""
+
+    @property
+    def failed_arm(self) -> str:
+        """The arm in which the failure was found."""
+        return self.arms[-1]
 
     @property
     def run(self) -> ObservedRun:
-        return self.shown[self.arms[-1]]
+        """The latest run of the failed arm that had the failure."""
+        return self.shown[self.failed_arm]
 
     def see(self, runs: Round) -> list[str]:
         """Note the runs that have the failure, and return their arms."""
-        failed = {arm: run for arm, run in runs.items() if run.has(self.failure)}
-        self.shown |= failed
-        return list(failed)
+        failed_runs = {arm: run for arm, run in runs.items() if run.has(self.failure)}
+        self.shown |= failed_runs
+        return list(failed_runs)
 
     def count(self, runs: Round, schedule: RoundTally) -> None:
         """Count a round of one of the ``schedules``, unless it is open whether one of its runs has failed."""
-        failed = self.see(runs)
+        failed_arms = self.see(runs)
         if not all(run.counts for run in runs.values()):
             return
         if not schedule.rounds:
             self.schedules.append(schedule)
         for tally in (self.total, schedule):
             tally.rounds += 1
-            tally.failed.update(failed)
+            tally.failed.update(failed_arms)
         level = SURE_OF_RISE if self.total.failed[BASE] else SURE
-        self.is_new |= self.is_more_frequent(self.arms[-1], level)
+        if self.is_more_frequent(self.failed_arm, level):
+            self.is_new = True
 
     def is_more_frequent(self, arm: str, level: float) -> bool:
-        """Test all rounds together, and each schedule. Later ones need more, so that chance does not add up."""
-        if self.total.p_value(arm) <= level / max(1, len(self.schedules)):
+        """Return whether an arm fails significantly more often than the base, in all rounds or under one schedule.
+
+        Each further schedule is a further test. It needs a stricter level, so that false positives do not add up.
+        """
+        level_of_total = level / max(1, len(self.schedules))
+        if self.total.p_value(arm) <= level_of_total:
             return True
-        numbered = enumerate(self.schedules, 1)
-        return any(tally.p_value(arm) <= level / number**2 for number, tally in numbered)
+        for number, schedule in enumerate(self.schedules, 1):
+            level_of_schedule = level / number**2
+            if schedule.p_value(arm) <= level_of_schedule:
+                return True
+        return False
 
     @property
     def looks_new(self) -> bool:
-        arm = self.arms[-1]
-        is_ahead = any(tally.lead(arm) > 1 / 2 for tally in self.schedules)
-        return is_ahead or self.is_more_frequent(arm, LEANING)
+        """Whether the rounds so far speak against the failed arm, even if they prove nothing yet."""
+        is_far_ahead = any(schedule.lead(self.failed_arm) > 1 / 2 for schedule in self.schedules)
+        return is_far_ahead or self.is_more_frequent(self.failed_arm, LEANING)
 
     @property
     def evidence(self) -> str:
+        """A sentence that says how often each arm had the failure."""
         counts = [f"{WORDS[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
         return f"Of {count(self.total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
 
 
 class Experiment(ABC):
-    """The origins of one system's failures. Checked-in lines say that the base has those named in ``accepted``."""
+    """Finds the origins of one system's failures. A subclass executes the rounds.
+
+    ``accepted`` has the names of the failures that the base has according to checked-in lines.
+    """
 
     limits: RoundLimits
     is_exact = False
-    """whether a run that has failed is certain to fail again, so that it is new if the base never fails"""
+    """This is true if a failed run is certain to fail again. Its failure is then new if the base never has it."""
 
     def __init__(self, accepted: Collection[str] = ()) -> None:
         self._accepted = accepted
         self._cases: dict[tuple[str, Sequence[str]], FailureCase] = {}
-        self._of_base: list[ObservedRun] = []
+        """Each case is stored under the name of its failure and its arms."""
+        self._failed_base_runs: list[ObservedRun] = []
 
     @abstractmethod
     def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
-        """Execute one or more rounds after the first ``done``; none if the time is up."""
-
-    def is_suspect(self) -> bool:
-        """Return whether the run under examination may have another cause than the base's failures elsewhere."""
-        return False
+        """Execute and return one or more rounds that follow the first ``done``. Return none if the time is up."""
 
     def saw_on_base(self, run: ObservedRun) -> None:
+        """Remember the failures of a run of the base."""
         if run.anomalies:
-            self._of_base.append(run)
+            self._failed_base_runs.append(run)
 
     def base_has(self, failure: Identity) -> bool:
         """Return whether any run of the base had this failure, under whichever schedule."""
-        return any(run.has(failure) for run in self._of_base)
+        return any(run.has(failure) for run in self._failed_base_runs)
 
     def is_accepted(self, case: FailureCase) -> bool:
         return case.failure.name in self._accepted
@@ -230,79 +270,130 @@ class Experiment(ABC):
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up.
 
         ``same`` has exactly this run in the other arms. What the base fails there needs no repetition.
+        The result is the first new case if there is one, and otherwise all cases that are worth a finding.
+        """
+        return self._compare_arms(run, arms, same, is_suspect=False)
+
+    def _compare_arms(
+        self, run: ObservedRun, arms: Sequence[str], same: Round, *, is_suspect: bool
+    ) -> list[FailureCase]:
+        """Do what ``examine`` describes, under the schedule of this one run.
+
+        A run ``is_suspect`` if its failure may have another cause than the base's failures under other schedules.
+        Only failures of the base under this schedule then reduce the number of rounds.
         """
         failures = [run.failure(signature) for signature in run.anomalies]
-        main = [self._case(one, run, arms) for one in failures if one.sign not in run.side_effects]
-        side_effects = [self._case(Identity(signature), run, arms) for signature in run.side_effects]
+        main_failures = [failure for failure in failures if failure.sign not in run.side_effects]
+        main_cases = [self._add_to_case(failure, run, arms) for failure in main_failures]
+        side_effects = [self._add_to_case(Identity(signature), run, arms) for signature in run.side_effects]
         # The reason of a crash may vary from run to run, so its anomaly is also counted without it.
-        crashes = [self._case(Identity(case.failure.sign), run, arms) for case in main if case.failure.crash]
-        cases = list(dict.fromkeys([*main, *side_effects, *crashes]))
-        self._see_base([same])
-        repeated = {case: RoundTally() for case in cases if BASE not in case.see(same)}
-        done = 0
+        crash_signatures = [case.failure.sign for case in main_cases if case.failure.crash]
+        crashes = [self._add_to_case(Identity(signature), run, arms) for signature in crash_signatures]
+        cases = list(dict.fromkeys([*main_cases, *side_effects, *crashes]))
+
+        self._see_base_runs([same])
+        tallies: dict[FailureCase, RoundTally] = {}
+        for case in cases:
+            failed_arms = case.see(same)
+            if BASE not in failed_arms:
+                tallies[case] = RoundTally()
+
+        rounds_done = 0
         while not any(case.is_new for case in cases):
-            needs = (self._rounds_for(case, tally, is_main=case in main) for case, tally in repeated.items())
-            wanted = max(needs, default=0)
-            if self._unexplained(main, side_effects):
-                wanted = max(wanted, ROUNDS_TO_CLEAR)
-            rounds = self.repeat(run, arms, done) if done < wanted else []
+            rounds_by_case = [
+                self._rounds_needed(case, tally, is_main=case in main_cases, is_suspect=is_suspect)
+                for case, tally in tallies.items()
+            ]
+            rounds_needed = max(rounds_by_case, default=0)
+            if self._unexplained_side_effects(main_cases, side_effects):
+                rounds_needed = max(rounds_needed, ROUNDS_TO_CLEAR)
+            if rounds_done >= rounds_needed:
+                break
+            rounds = self.repeat(run, arms, rounds_done)
             if not rounds:
                 break
-            self._see_base(rounds)
-            for runs in rounds:
-                for case, tally in repeated.items():
-                    case.count(runs, tally)
-            done += len(rounds)
-        if self.is_exact:  # the failed run is proof enough, however seldom other seeds fail
-            for case in main:
-                case.is_new |= not self.base_has(case.failure)
-        if new := [case for case in cases if case.is_new]:
-            return new[:1]
-        recurring = [case for case in self._unexplained(main, side_effects) if case.total.failed]
-        return [case for case in cases if case in main or case in recurring or case.looks_new]
+            self._count_rounds(rounds, tallies)
+            rounds_done += len(rounds)
 
-    def _unexplained(
-        self, main: Sequence[FailureCase], side_effects: Sequence[FailureCase]
-    ) -> list[FailureCase]:
-        """Return the side effects that the base lacks, although it has the failures that would explain them."""
-        is_old = all(self.base_has(case.failure) and case.schedules for case in main)
-        return [case for case in side_effects if is_old and not self.base_has(case.failure)]
+        if self.is_exact:  # The failed run is proof enough, however seldom other seeds fail.
+            for case in main_cases:
+                if not self.base_has(case.failure):
+                    case.is_new = True
+        return self._cases_to_report(cases, main_cases, side_effects)
 
-    def _case(self, failure: Identity, run: ObservedRun, arms: Sequence[str]) -> FailureCase:
+    def _add_to_case(self, failure: Identity, run: ObservedRun, arms: Sequence[str]) -> FailureCase:
+        """Add a failed run to the case of one of its failures, and return that case. The first run creates it."""
         case = self._cases.setdefault((failure.name, arms), FailureCase(failure, arms))
-        case.shown.setdefault(arms[-1], run)
-        case.is_starved &= run.is_doubtful
+        case.shown.setdefault(case.failed_arm, run)
+        if not run.is_doubtful:
+            case.is_starved = False
         return case
 
-    def _see_base(self, rounds: Iterable[Round]) -> None:
+    def _see_base_runs(self, rounds: Iterable[Round]) -> None:
         for runs in rounds:
             if BASE in runs:
                 self.saw_on_base(runs[BASE])
 
-    def _rounds_for(self, case: FailureCase, schedule: RoundTally, *, is_main: bool) -> int:
-        """Return how many rounds a schedule needs for one of its failures, given those that it has had."""
-        limits, arm = self.limits, case.arms[-1]
-        if case.looks_new and schedule.may_lean(arm):
+    def _rounds_needed(
+        self, case: FailureCase, schedule: RoundTally, *, is_main: bool, is_suspect: bool
+    ) -> int:
+        """Return how many rounds a schedule needs in all for one of its failures, given those that it has had."""
+        limits = self.limits
+        if case.looks_new and schedule.may_lean(case.failed_arm):
             return limits.if_leaning
-        is_of_base = bool(schedule.failed[BASE]) if self.is_suspect() else self.base_has(case.failure)
-        if not is_main or schedule.base_always_fails or (is_of_base and case.total.base_always_fails):
-            return 1
-        if schedule.failed[arm] and not (is_of_base or self.is_exact):
-            return limits.if_leaning
-        if is_of_base or self.is_accepted(case):
-            if schedule.failed[arm] == schedule.rounds:
-                return limits.if_leaning
-            return limits.if_unknown if schedule.failed[arm] > schedule.failed[BASE] else limits.if_known
-        return ROUNDS_TO_CLEAR if case.is_starved else limits.if_unknown
 
-    def _change_fails_alone(self, case: FailureCase) -> bool:
-        """Return whether a new failure needs no node of the base."""
-        if case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING):
-            return True
-        return CHANGE in case.shown and not self.base_has(case.failure)
+        recurrences = schedule.failed[case.failed_arm]
+        base_failures = schedule.failed[BASE]
+        base_has_failure = base_failures > 0 if is_suspect else self.base_has(case.failure)
+        cannot_be_worse = schedule.base_always_fails or (base_has_failure and case.total.base_always_fails)
+        if not is_main or cannot_be_worse:
+            return 1
+
+        recurs_without_base = recurrences > 0 and not base_has_failure
+        if recurs_without_base and not self.is_exact:
+            return limits.if_leaning
+        is_known = base_has_failure or self.is_accepted(case)
+        if not is_known:
+            return ROUNDS_TO_CLEAR if case.is_starved else limits.if_unknown
+
+        # The change may still have made a known failure more frequent.
+        has_always_recurred = recurrences == schedule.rounds
+        if has_always_recurred:
+            return limits.if_leaning
+        return limits.if_unknown if recurrences > base_failures else limits.if_known
+
+    def _unexplained_side_effects(
+        self, main_cases: Sequence[FailureCase], side_effects: Sequence[FailureCase]
+    ) -> list[FailureCase]:
+        """Return the side effects that the base lacks, although it has the failures that would explain them."""
+        main_cases_are_old = all(self.base_has(case.failure) and case.schedules for case in main_cases)
+        if not main_cases_are_old:
+            return []
+        return [case for case in side_effects if not self.base_has(case.failure)]
+
+    def _count_rounds(self, rounds: Sequence[Round], tallies: Mapping[FailureCase, RoundTally]) -> None:
+        """Count rounds of one schedule. ``tallies`` has that schedule's tally for each case."""
+        self._see_base_runs(rounds)
+        for runs in rounds:
+            for case, tally in tallies.items():
+                case.count(runs, tally)
+
+    def _cases_to_report(
+        self,
+        cases: Sequence[FailureCase],
+        main_cases: Sequence[FailureCase],
+        side_effects: Sequence[FailureCase],
+    ) -> list[FailureCase]:
+        """Return the first new case alone. Without one, return the main cases and others that may be new."""
+        for case in cases:
+            if case.is_new:
+                return [case]
+        unexplained = self._unexplained_side_effects(main_cases, side_effects)
+        recurring = [case for case in unexplained if case.total.failed]
+        return [case for case in cases if case in main_cases or case in recurring or case.looks_new]
 
     def origin(self, case: FailureCase) -> Origin:
-        """Return a case's origin by all runs so far."""
+        """Return a case's origin according to all runs so far."""
         if case.is_new:
             return "new" if self._change_fails_alone(case) else "mixed"
         if case.looks_new:
@@ -312,3 +403,9 @@ class Experiment(ABC):
         has_recurred = bool(case.total.failed)
         is_cleared = case.is_starved and not has_recurred and case.total.rounds >= ROUNDS_TO_CLEAR
         return "starved" if is_cleared else "undecided"
+
+    def _change_fails_alone(self, case: FailureCase) -> bool:
+        """Return whether a new failure needs no node of the base."""
+        if case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING):
+            return True
+        return CHANGE in case.shown and not self.base_has(case.failure)

@@ -18,8 +18,8 @@ def below_floor(choices: Choices) -> list[Limitation]:
     hunt = SimpleNamespace(
         _bench=SimpleNamespace(subject=Subject(RunSpec(system="client.py"), "/", choices)),
         _fault_types=lambda: ["kill", "pause"],
-        _untried=lambda: ["pause"],
-        _valid=5,
+        _untried_fault_types=lambda: ["pause"],
+        _valid_runs=5,
         _hunted_s=60.0,
     )
     return list(RealHunt._below_floor(hunt))

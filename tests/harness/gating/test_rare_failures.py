@@ -20,6 +20,7 @@ from harness.gating.attribution import BASE, CHANGE
 from harness.gating.real.executing import runs as real_runs
 from harness.gating.real.executing.repeated_lines import repeated_lines
 from harness.gating.real.executing.runs import RealRun
+from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.rare_failures import RUNS_MAX
 from harness.gating.real.failures.repetition_queue import QueuedRun, Urgency
 from harness.gating.real.failures.repetitions import Attribution
@@ -65,7 +66,7 @@ def attribution_of(script):
 
 def answer_to(attribution, cases):
     answer = Answer(summary="")
-    attribution.report(cases, answer)
+    report_cases(attribution, cases, answer)
     return answer
 
 
@@ -243,7 +244,7 @@ def test_a_wrong_result_precedes_an_outage_until_its_repetitions_show_nothing():
     def queued(anomaly, **fields):
         return QueuedRun(RealRun(SPEC, anomalies=[anomaly]), CHANGE, lambda _: Urgency.UNDECIDED, **fields)
 
-    assert queued(STALE).rank() < queued(OUTAGE).rank() < queued(STALE, fruitless=1).rank()
+    assert queued(STALE).rank() < queued(OUTAGE).rank() < queued(STALE, fruitless_turns=1).rank()
 
 
 def test_an_old_failure_gets_no_repetition_while_another_is_undecided():

@@ -19,6 +19,7 @@ from harness.gating.real.asking import costs
 from harness.gating.real.asking.deployment import Deployments, mixed_exceptions
 from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import RealRun, Runs
+from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.versions.subject import Choices, Subject
@@ -98,7 +99,7 @@ def failing(**patterns):
 def attributed(bench, *anomalies, **fields):
     bench.examine(RealRun(SPEC, anomalies=anomalies or [LOST], **fields))
     answer = Answer(summary="")
-    bench.attribution.report(bench.cases, answer)
+    report_cases(bench.attribution, bench.cases, answer)
     return answer
 
 

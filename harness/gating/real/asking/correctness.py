@@ -6,7 +6,6 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from functools import partial
 from itertools import islice
 from threading import Event
 
@@ -17,11 +16,12 @@ from harness.campaigns.defining.run_limits import Limits
 from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results.journal_entry import Entry
-from harness.gating.answers import Answer, Inquiry
+from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import tolerated
 from harness.gating.real.asking.runtime_runs import runtime_runs
 from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import PAIR, RealRun
+from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.rare_failures import USUAL_S
 from harness.gating.real.versions.subject import HUNT_SHARE
 from harness.gating.results import skipped
@@ -41,11 +41,13 @@ from splitbrain_io.console import console
 from splitbrain_io.english import count, listing
 
 RUNS_MIN = 2
-"""how many runs with effective faults need a verdict, however short the budget is"""
+"""However short the budget is, a pass needs this many runs that have a verdict and a fault that took effect."""
 WAITING_MAX = 256
-"""how many failed runs can wait for their repetitions, each in a thread"""
+"""This many failed runs can wait for their repetitions, each in its own thread."""
 START_S = 30.0
-"""the next run may take this much longer than twice the last"""
+"""The next run is assumed to take at most twice as long as the last one, plus this many seconds."""
+ATTRIBUTION_SHARE = 0.25
+"""However far the hunt is extended, it leaves this share of the gate's extra time for attribution."""
 
 
 class RealHunt:
@@ -53,194 +55,288 @@ class RealHunt:
 
     def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
         self.may_saturate = False
-        """whether the other questions have their measurements"""
+        """This becomes true once the other questions have their measurements, which a saturating run would spoil."""
+        self.runs: list[RealRun] = []
         self._had_first_turn = Event()
         self._inquiry = inquiry
         self._bench = bench
-        self.runs: list[RealRun] = []
         self._limitations: list[Limitation] = []
         self._waited_s = 0.0
-        """for how long it was left without a cluster"""
-        space = bench.prepared.space
-        space = replace(space, base=bench.subject.marked(space.base))
-        bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
-        progress = QuietProgress(space, console(), bounds.seconds)
-        goal = Goal(
-            is_wanted=lambda _spec, _signature: False,
-            stops=self._stops,
-            may_saturate=lambda: self.may_saturate,
-        )
-        kind = ApplicationScheduler if space.turns else partial(RealScheduler, recipes=OF_A_GATE)
-        self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
-        self.scheduler.examines_up_to_s = USUAL_S
+        """The hunt has been left without a cluster for this long."""
+
+        budget_s = inquiry.left_s()
+        self.scheduler = self._create_scheduler(budget_s)
         self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
         self._extra_time = ExtraTime(self.scheduler)
         self._began = time.monotonic()
         self._until = inquiry.until
-        self._spare_s = max(0.0, bounds.seconds - HUNT_SHARE * bench.subject.seconds)
-        """how much longer it may be left without a cluster before it is extended"""
-        self._examiner = ThreadPoolExecutor(WAITING_MAX, "splitbrain-attribution")
-        self._examined: list[Future[None]] = []
-        machine = self._runner.machine = bench.runs.machine
-        machine.limit, machine.on_wait = self.scheduler.clusters.limit, self._make_up_for
+        """The hunt ends at this monotonic time, unless it needs extra time for its minimum work."""
+        self._spare_s = max(0.0, budget_s - HUNT_SHARE * bench.subject.seconds)
+        """The hunt can wait this much longer for a cluster before it must be extended to keep its share."""
+        self._attribution_threads = ThreadPoolExecutor(WAITING_MAX, "splitbrain-attribution")
+        self._attributions: list[Future[None]] = []
+        """Each failed run has one of these futures, which ends once its failures are attributed."""
+
+        machine = bench.runs.machine
+        self._runner.machine = machine
+        machine.limit = self.scheduler.clusters.limit
+        machine.on_wait = self._make_up_for_waiting
+
+    def _create_scheduler(self, budget_s: float) -> ApplicationScheduler | RealScheduler:
+        bench = self._bench
+        marked_base = bench.subject.marked(bench.prepared.space.base)
+        space = replace(bench.prepared.space, base=marked_base)
+        prepared = replace(bench.prepared, space=space)
+        bounds = Bounds(budget_s, clusters=bench.subject.choices.clusters)
+        progress = QuietProgress(space, console(), budget_s)
+        goal = Goal(
+            is_wanted=lambda _spec, _signature: False,  # Only attribution can tell whether a failure matters.
+            stops=self._stops_after,
+            may_saturate=lambda: self.may_saturate,
+        )
+        seed = self._inquiry.seed
+        scheduler: ApplicationScheduler | RealScheduler
+        if space.turns:
+            scheduler = ApplicationScheduler(prepared, seed, bounds, progress, goal)
+        else:
+            scheduler = RealScheduler(prepared, seed, bounds, progress, goal, recipes=OF_A_GATE)
+        scheduler.examines_up_to_s = USUAL_S
+        return scheduler
 
     def run(self, copies: Copies | None) -> None:
         """Hunt, and wait until the failures are attributed."""
-        with self._examiner, self._bench.runs.stopping_on_error():
+        with self._attribution_threads, self._bench.runs.stopping_on_error():
             try:
                 self._hunt(copies)
             finally:
                 self._had_first_turn.set()
-            self._bench.runs.machine.count(0)
-            for examined in self._examined:
-                examined.result()
+            self._bench.runs.machine.count(0)  # The hunt no longer uses any cluster.
+            for attribution in self._attributions:
+                attribution.result()
 
     def await_first_turn(self) -> None:
         """In another thread, wait until the hunt has had its first turn, and its failures are attributed."""
         self._had_first_turn.wait()
-        wait(tuple(self._examined))
+        wait(tuple(self._attributions))
 
     def _hunt(self, copies: Copies | None) -> None:
         if self._bench.subject.is_runtime and not self._bench.has_failed:
-            specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
-            for run in self._bench.runs.execute(specs, PAIR, 1):
-                self._add(run)
-                if run.unknown and not self._bench.has_failed:
-                    subject = f"the run {run.directory.name} had no verdict"
-                    self._limitations.append(Limitation(Kind.RUN_MISSING, subject, "run the gate again"))
-        if self._bench.has_failed or not self._bench.runs.has_time():
+            self._test_runtime()
+        if self._must_stop:
             self._runner.finish()
             return
+        workers = CopyPool(copies) if copies else 1
         try:
-            self._runner.run(CopyPool(copies) if copies else 1)
+            self._runner.run(workers)
         except KeyboardInterrupt:
             self._runner.finish()
             raise
 
-    def _make_up_for(self, waited_s: float) -> None:
-        """Extend the hunt so that it keeps its share. A quarter of the extra time stays for attribution."""
-        self._waited_s += waited_s
-        owed_s, self._spare_s = waited_s - self._spare_s, max(0.0, self._spare_s - waited_s)
-        latest = self._bench.runs.until - self._bench.subject.floor.extra_s / 4
-        added_s = max(0.0, min(owed_s, latest - self._until))
-        self._until += added_s
-        self.scheduler.extend(added_s)
+    def _test_runtime(self) -> None:
+        """Execute the fixed runs that precede the hunt if the change edits the runtime."""
+        specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
+        for run in self._bench.runs.execute(specs, PAIR, 1):
+            self._add_run(run)
+            if run.unknown and not self._bench.has_failed:
+                subject = f"the run {run.directory.name} had no verdict"
+                self._limitations.append(Limitation(Kind.RUN_MISSING, subject, "run the gate again"))
 
-    def _stops(self, _job: Job | Batch, result: object) -> bool:
-        if isinstance(result, Entry):
-            self._add(RealRun.of(result, self._runner.folder))
-            self._extra_time.adjust(self._wanted_s(), 2 * result.elapsed_s + START_S)
-        first_turn_s = FIRST_TURN_SHARE * self._bench.subject.seconds
-        if self._checked >= RUNS_MIN and time.monotonic() - self._began >= first_turn_s:
-            self._had_first_turn.set()
+    @property
+    def _must_stop(self) -> bool:
         return self._bench.has_failed or not self._bench.runs.has_time()
 
-    def _wanted_s(self) -> float:
-        """Return the extra time for work without which the change cannot pass. A quarter stays for attribution."""
-        floor = self._bench.subject.floor
-        is_below_floor = (floor.requires_fault_runs and self._untried()) or self._valid < floor.runs
-        if self._valid and self._checked >= RUNS_MIN and not is_below_floor:
-            return 0.0
-        own_s = self.scheduler.within_s() - self._extra_time.granted_s
-        return max(0.0, self._bench.runs.until - time.monotonic() - own_s - floor.extra_s / 4)
+    def _stops_after(self, _job: Job | Batch, result: object) -> bool:
+        """Take note of a job that has ended, and return whether the hunt must stop."""
+        if isinstance(result, Entry):
+            self._add_run(RealRun.of(result, self._runner.folder))
+            next_run_s = 2 * result.elapsed_s + START_S
+            self._extra_time.adjust(self._extra_time_wanted_s(), next_run_s)
+        first_turn_s = FIRST_TURN_SHARE * self._bench.subject.seconds
+        elapsed_s = time.monotonic() - self._began
+        if self._runs_that_tested_faults >= RUNS_MIN and elapsed_s >= first_turn_s:
+            self._had_first_turn.set()
+        return self._must_stop
 
-    @property
-    def _valid(self) -> int:
-        return sum(run.is_valid for run in self.runs)
-
-    @property
-    def _checked(self) -> int:
-        entries = [run.entry for run in self.runs if run.entry and not run.unknown]
-        return sum(any(one.effective for one in entry.bite.values()) for entry in entries)
-
-    def _fault_types(self) -> list[str]:
-        """Return the types that apply to the system. Upgrades have their own question, and sweeps no end."""
-        space, tried = self.scheduler.space, self._runner.state.tried
-        names = space.turns[: space.first_pass] or space.nemesis or space.faults
-        types = dict.fromkeys(name.partition(":")[0] for name in names)
-        left_out = {*nemeses.SIMULATED, *(tried.dropped if tried else ())}
-        return [name for name in types if name not in left_out and not is_upgrade(name)]
-
-    def _untried(self) -> list[str]:
-        runs = Counter(name for run in self.runs if run.entry for name in _tried_types(run.entry))
-        return [name for name in self._fault_types() if runs[name] < self._bench.subject.floor.fault_runs]
-
-    def _add(self, run: RealRun) -> None:
-        """Have a failed run attributed."""
+    def _add_run(self, run: RealRun) -> None:
+        """Keep a run that has ended. If it has failed, another thread attributes its failures."""
         self.runs.append(run)
         if run.anomalies:
-            self._examined.append(self._examiner.submit(self._examine, run))
+            attribution = self._attribution_threads.submit(self._attribute, run)
+            self._attributions.append(attribution)
 
-    def _examine(self, run: RealRun) -> None:
+    def _attribute(self, run: RealRun) -> None:
         with self._bench.runs.stopping_on_error():
             self._bench.examine(run)
 
+    @property
+    def _latest_end(self) -> float:
+        """The monotonic time beyond which the hunt is never extended."""
+        return self._bench.runs.until - ATTRIBUTION_SHARE * self._bench.subject.floor.extra_s
+
+    def _make_up_for_waiting(self, waited_s: float) -> None:
+        """Extend the hunt after it was left without a cluster, so that it keeps its share of the budget."""
+        self._waited_s += waited_s
+        owed_s = waited_s - self._spare_s
+        self._spare_s = max(0.0, self._spare_s - waited_s)
+        available_s = self._latest_end - self._until
+        added_s = max(0.0, min(owed_s, available_s))
+        self._until += added_s
+        self.scheduler.extend(added_s)
+
+    def _extra_time_wanted_s(self) -> float:
+        """Return all the extra time that the hunt may have if it lacks work that a pass needs, and otherwise zero."""
+        floor = self._bench.subject.floor
+        lacks_fault_types = floor.requires_fault_runs and bool(self._untried_fault_types())
+        lacks_valid_runs = self._valid_runs < max(1, floor.runs)
+        lacks_tested_faults = self._runs_that_tested_faults < RUNS_MIN
+        if not (lacks_fault_types or lacks_valid_runs or lacks_tested_faults):
+            return 0.0
+        regular_time_left_s = self.scheduler.within_s() - self._extra_time.granted_s
+        return max(0.0, self._latest_end - time.monotonic() - regular_time_left_s)
+
+    @property
+    def _valid_runs(self) -> int:
+        return sum(run.is_valid for run in self.runs)
+
+    @property
+    def _runs_that_tested_faults(self) -> int:
+        """The number of runs that have a verdict, and in which a fault took effect."""
+        entries = [run.entry for run in self.runs if run.entry and not run.unknown]
+        return sum(_had_effective_fault(entry) for entry in entries)
+
+    def _fault_types(self) -> list[str]:
+        """Return the fault types that the hunt should try on this system.
+
+        Upgrades are not among them, because they have their own question. Nor are an application's sweeps, because
+        they have no end.
+        """
+        space = self.scheduler.space
+        variants = space.turns[: space.first_pass] or space.nemesis or space.faults
+        fault_types = dict.fromkeys(_type_of(variant) for variant in variants)
+        left_out = set(nemeses.SIMULATED)
+        if tried := self._runner.state.tried:
+            left_out.update(tried.dropped)
+        return [name for name in fault_types if name not in left_out and not is_upgrade(name)]
+
+    def _untried_fault_types(self) -> list[str]:
+        """Return the fault types that fewer runs have tried than the minimum."""
+        runs_by_type: Counter[str] = Counter()
+        for run in self.runs:
+            if run.entry:
+                runs_by_type.update(_tried_types(run.entry))
+        runs_min = self._bench.subject.floor.fault_runs
+        return [name for name in self._fault_types() if runs_by_type[name] < runs_min]
+
     def answer(self) -> Answer:
+        """Return what the hunt and the attribution of all failures have shown."""
+        bench = self._bench
         state = self._runner.state
-        verdicts = Counter(
-            "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
-        )
-        counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
-        if counts:
-            summary = f"The search for failures made {count(len(self.runs), 'run')}: {counts}."
-        elif self._bench.has_failed:
-            summary = "The change failed before the search for failures began."
-        else:
-            summary = "The search for failures made no run."
+        runs_with_verdict = sum(not run.unknown for run in self.runs)
         answer = Answer(
-            summary=summary,
-            brief=f"No new failure in {count(len(self.runs) - verdicts['unknown'], 'run')} on real clusters.",
+            summary=self._summary(),
+            brief=f"No new failure in {count(runs_with_verdict, 'run')} on real clusters.",
             report=str(campaign_report(self._runner.folder)) if state.runs else "",
         )
-        if self._bench.is_rejected:
+        if bench.is_rejected:
             skipped.add_early_end(answer)
-            answer.limitations += islice(self._doubts(), 1)
-        elif not self._bench.has_failed:
-            answer.limitations += islice(self._doubts(), 1)
+            answer.limitations += self._first_doubt()
+        elif not bench.has_failed:
+            answer.limitations += self._first_doubt()
             answer.limitations += self._below_floor()
             answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
+
         answer.tolerated = tolerated_by(state.tried)
-        pairs = tolerated.paired(self._bench.runs.ended)
-        answer.notable = [*tolerated.notable([*self.runs, *(change for _, change in pairs)], pairs)]
-        if base := self._bench.base_failure:
-            nodes = count(base.spec.nodes, "node")
-            text = f"The base fails without faults, on {nodes}, so the change was tested alone."
-            finding = finding_of_run(base.directory, "".join(base.anomalies[:1]), text, base.why)
-            answer.findings.append(replace(finding, level="warning", cause=""))
-        self._bench.attribution.report(self._bench.cases, answer)
+        pairs = tolerated.paired(bench.runs.ended)
+        paired_runs_of_change = [change for _base, change in pairs]
+        answer.notable = list(tolerated.notable([*self.runs, *paired_runs_of_change], pairs))
+        if bench.base_failure:
+            answer.findings.append(_base_failure_finding(bench.base_failure))
+        report_cases(bench.attribution, bench.cases, answer)
         return answer
+
+    def _summary(self) -> str:
+        if self.runs:
+            verdicts = Counter(_verdict_of(run) for run in self.runs)
+            counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
+            return f"The search for failures made {count(len(self.runs), 'run')}: {counts}."
+        if self._bench.has_failed:
+            return "The change failed before the search for failures began."
+        return "The search for failures made no run."
 
     @property
     def _hunted_s(self) -> float:
+        """The seconds since the hunt began, without those in which it had no cluster."""
         return time.monotonic() - self._began - self._waited_s
 
     def _below_floor(self) -> Iterator[Limitation]:
+        """Yield a limitation for each part of the minimum work that the hunt has not done."""
         floor = self._bench.subject.floor
-        if untried := self._untried():
-            share = 1 - len(untried) / len(self._fault_types())
+        if untried := self._untried_fault_types():
+            share_done = 1 - len(untried) / len(self._fault_types())
             runs = f"fewer than {count(floor.fault_runs, 'run')}" if floor.fault_runs > 1 else "no run"
-            what = f"{runs} tried {listing(untried)}"
-            yield floor.shortfall(what, share, self._hunted_s, is_required=floor.requires_fault_runs)
-        yield from floor.lack_of_runs(self._valid, self._hunted_s)
+            subject = f"{runs} tried {listing(untried)}"
+            yield floor.shortfall(subject, share_done, self._hunted_s, is_required=floor.requires_fault_runs)
+        yield from floor.lack_of_runs(self._valid_runs, self._hunted_s)
+
+    def _first_doubt(self) -> list[Limitation]:
+        """Return the first of the doubts, if there is any. One suffices to leave the answer open."""
+        return list(islice(self._doubts(), 1))
 
     def _doubts(self) -> Iterator[Limitation]:
+        """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure."""
         state = self._runner.state
-        yield from (Limitation(Kind.NO_VERDICT, run.why) for run in state.runs if run.failed or run.refused)
-        unconfirmed = state.tried.unconfirmed if state.tried else []
-        yield from (Limitation(Kind.UNCONFIRMED, failure) for failure in unconfirmed)
-        unknown = [run.unknown for run in self.runs if run.unknown]
-        if 2 * len(unknown) > len(self.runs):
-            yield Limitation(Kind.NO_VERDICT, f"most runs had no verdict, such as: {unknown[0]}")
-        if self._checked < RUNS_MIN:
-            what = f"{count(self._checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
-            yield self._bench.subject.floor.shortfall(what, self._checked / RUNS_MIN, self._hunted_s)
-        if not self._valid:
+        for entry in state.runs:
+            if entry.failed or entry.refused:
+                yield Limitation(Kind.NO_VERDICT, entry.why)
+        if state.tried:
+            for failure in state.tried.unconfirmed:
+                yield Limitation(Kind.UNCONFIRMED, failure)
+        reasons_for_no_verdict = [run.unknown for run in self.runs if run.unknown]
+        if len(reasons_for_no_verdict) > len(self.runs) / 2:
+            example = reasons_for_no_verdict[0]
+            yield Limitation(Kind.NO_VERDICT, f"most runs had no verdict, such as: {example}")
+        tested = self._runs_that_tested_faults
+        if tested < RUNS_MIN:
+            subject = f"{count(tested, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+            yield self._bench.subject.floor.shortfall(subject, tested / RUNS_MIN, self._hunted_s)
+        if not self._valid_runs:
             yield Limitation(Kind.NO_VERDICT, "no run was valid in the search for failures")
 
 
+def _verdict_of(run: RealRun) -> str:
+    if run.unknown:
+        return "unknown"
+    return "invalid" if run.anomalies else "valid"
+
+
+def _base_failure_finding(base: RealRun) -> Finding:
+    """Return the warning that the base has failed in this run, which had no faults."""
+    nodes = count(base.spec.nodes, "node")
+    text = f"The base fails without faults, on {nodes}, so the change was tested alone."
+    signature = base.anomalies[0] if base.anomalies else ""
+    finding = finding_of_run(base.directory, signature, text, base.why)
+    return replace(finding, level="warning", cause="")
+
+
+def _had_effective_fault(entry: Entry) -> bool:
+    return any(faults.effective for faults in entry.bite.values())
+
+
 def _tried_types(entry: Entry) -> set[str]:
-    """Return the fault types that a run has tried. One that cannot take effect does not apply, so it counts too."""
-    if entry.verdict == "valid" or entry.undecided == "bite":
-        return {name.partition(":")[0] for name in entry.nemesis}.union(entry.bite)
-    return {name for name, faults in entry.bite.items() if faults.effective and entry.verdict == "invalid"}
+    """Return the fault types that a run has tried.
+
+    If the run did not fail, a type counts even if it took no effect, because it then does not apply to the system.
+    """
+    only_lacks_effect = entry.undecided == "bite"
+    if entry.verdict == "valid" or only_lacks_effect:
+        planned_types = {_type_of(variant) for variant in entry.nemesis}
+        return planned_types.union(entry.bite)
+    if entry.verdict == "invalid":
+        return {name for name, faults in entry.bite.items() if faults.effective}
+    return set()
+
+
+def _type_of(variant: str) -> str:
+    """Return the fault type in a name of the form ``type`` or ``type:variant``."""
+    return variant.partition(":")[0]

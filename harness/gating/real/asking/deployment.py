@@ -12,7 +12,7 @@ from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import UPGRADING, FailureCase
 from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import PAIR, RealRun, plain_run
-from harness.gating.real.failures.repetitions import finding_of
+from harness.gating.real.failures.findings import finding_of, report_cases
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
 from harness.gating.simulated.upgrades.deployment import MIXED
@@ -175,7 +175,7 @@ class Deployments:
             )
         if doubts := list(self._doubts()):
             answer.limitations.append(doubts[-1])
-        self._bench.attribution.report(self._other_cases, answer)
+        report_cases(self._bench.attribution, self._other_cases, answer)
         answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
         return answer
 

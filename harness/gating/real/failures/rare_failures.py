@@ -22,37 +22,46 @@ from harness.shrinking.real_candidates import Failure, proof_of
 ENOUGH = 3
 """The search ends once a schedule has failed this often, or all together have so many more failures than passes."""
 RUNS_MAX = 30
+"""The search ends after this many runs."""
 STARVED_RUNS_MAX = 8
-"""the most runs without a failure, if a lack of CPU time may explain the first one"""
+"""If a lack of CPU time may explain the original failure, the search ends once its first so many runs have passed."""
 FIRST_TIMING = 1 << 32
-"""In the guest, the comparison has the timings below this one."""
+"""The search numbers its timings in the guest from here on, because the comparison uses the lower numbers."""
 USUAL_S = 1.5 * LENGTH_MS / 1000
-"""A longer schedule must fail more often to be worth its time."""
+"""A schedule that lasts longer than this must fail more often to be worth its time."""
 
 
 @dataclass
 class Candidate:
+    """A schedule that the search tries, and the results of its runs."""
+
     spec: RunSpec
     begun: int = 0
+    """This many of its runs have begun."""
     failed: int = 0
+    """This many of its runs have shown the failure."""
     shown: ObservedRun | None = None
-    """its latest run with the failure"""
+    """This is its latest run with the failure."""
 
     @property
     def promise(self) -> float:
-        """The estimated chance that it fails, for its time. A run that has not ended counts as passed."""
+        """The estimated chance that it fails, reduced if it is long. A run that has not ended counts as passed."""
         chance = (self.failed + 0.5) / (self.begun + 1)
-        return chance / max(1.0, self.spec.time_limit / USUAL_S)
+        relative_length = max(1.0, self.spec.time_limit / USUAL_S)
+        return chance / relative_length
 
 
 class FrequencySearch:
     """Tries stronger schedules for one anomaly of a run. ``shows`` says whether a run has that failure."""
 
     def __init__(self, run: ObservedRun, signature: str, shows: Callable[[ObservedRun], bool]) -> None:
-        self._shows = shows
+        self.signature = signature
+        self.shows = shows
         self._is_doubtful = run.is_doubtful
-        self._candidates = [Candidate(spec) for spec in stronger_schedules(*_suspects(run, signature))]
+        aimed_spec, suspects = _aim_at_suspects(run, signature)
+        self._candidates = [Candidate(spec) for spec in stronger_schedules(aimed_spec, suspects)]
         self._running: list[Candidate] = []
+        """This has the candidate of each run that was proposed last."""
         self._timings = count(FIRST_TIMING)
 
     @property
@@ -61,11 +70,15 @@ class FrequencySearch:
 
     @property
     def is_over(self) -> bool:
-        failures = [candidate.failed for candidate in self._candidates]
+        """Whether the failure is frequent enough, or the search has used up its runs."""
+        failures_by_candidate = [candidate.failed for candidate in self._candidates]
+        failures = sum(failures_by_candidate)
         runs = sum(candidate.begun for candidate in self._candidates)
-        passes = runs - sum(failures)
-        most = STARVED_RUNS_MAX if self._is_doubtful and not any(failures) else RUNS_MAX
-        return max(failures) >= ENOUGH or sum(failures) - passes >= ENOUGH or runs >= most
+        passes = runs - failures
+        is_frequent = max(failures_by_candidate) >= ENOUGH or failures - passes >= ENOUGH
+        may_be_starved = self._is_doubtful and failures == 0
+        runs_max = STARVED_RUNS_MAX if may_be_starved else RUNS_MAX
+        return is_frequent or runs >= runs_max
 
     @property
     def best(self) -> Candidate | None:
@@ -77,29 +90,34 @@ class FrequencySearch:
         """Return so many runs to execute together. ``record`` must get their outcomes, in this order."""
         self._running = []
         for _ in range(runs):
-            candidate = max(self._candidates, key=lambda one: one.promise)
-            candidate.begun += 1
-            self._running.append(candidate)
+            most_promising = max(self._candidates, key=lambda candidate: candidate.promise)
+            most_promising.begun += 1
+            self._running.append(most_promising)
         return [with_timing(candidate.spec, next(self._timings)) for candidate in self._running]
 
     def record(self, outcomes: Sequence[ObservedRun]) -> None:
+        """Count the outcomes of the runs that were proposed last."""
         for candidate, outcome in zip(self._running, outcomes, strict=True):
-            if self._shows(outcome):
+            if self.shows(outcome):
                 candidate.failed += 1
                 candidate.shown = outcome
 
 
-def _suspects(run: ObservedRun, signature: str) -> tuple[RunSpec, list[int]]:
+def _aim_at_suspects(run: ObservedRun, signature: str) -> tuple[RunSpec, list[int]]:
     """Return the run with each suspect aimed at the role that it has hit, and the positions of the suspects.
 
-    Without a record, as after a failed start, the latest fault is the likeliest cause.
+    A suspect is a fault that may have caused the anomaly. If the run has no record of its faults, as after a failed
+    start, all faults are suspects, and the latest is the likeliest cause.
     """
     faults = list(run.spec.faults)
+    if not faults:
+        return run.spec, []
     with suppress(UsageError, OSError):
-        if faults and (
-            suspects := Failure(run.spec, run.directory, proof_of(run.directory, signature)).suspects()
-        ):
-            for number, fault in suspects.items():
-                faults[number] = fault
+        proof = proof_of(run.directory, signature)
+        suspects = Failure(run.spec, run.directory, proof).suspects()
+        if suspects:
+            for position, fault in suspects.items():
+                faults[position] = fault
             return replace(run.spec, faults=faults), list(suspects)
-    return run.spec, list(reversed(range(len(faults))))
+    latest_first = list(reversed(range(len(faults))))
+    return run.spec, latest_first

@@ -23,6 +23,7 @@ class Urgency(IntEnum):
     UNFAMILIAR = 1
     """The base has its anomaly, but the nodes repeated other log lines."""
     OLD = 2
+    """The base has its failure, and nothing suggests another cause."""
 
 
 @dataclass(eq=False)
@@ -31,86 +32,105 @@ class QueuedRun:
 
     run: ObservedRun
     arm: str
-    """the arm that has failed"""
-    urgency: Callable[[QueuedRun], Urgency]
+    """The run has failed in this arm."""
+    urgency_of: Callable[[QueuedRun], Urgency]
+    """This function works out the run's urgency, which changes as other runs end."""
     schedule: RoundTally = field(default_factory=RoundTally)
-    """the rounds of the schedule that it is comparing"""
+    """This counts the rounds of the schedule under which the versions are now being compared."""
     is_suspect: bool = False
-    """whether its failure was not known to be old when it had its first turn"""
-    fruitless: int = 0
-    """how many of its turns in a row have not shown its failure"""
-    pairs: int = 1
-    """how many pairs of its runs fit on the machine"""
+    """This is true if the failure was not known to be old when the run had its first turn."""
+    fruitless_turns: int = 0
+    """This many turns in a row have not shown the failure."""
+    pairs_that_fit: int = 1
+    """This many pairs of its repetitions fit on the machine at once."""
     has_recurred: bool = False
     """This is true once any of its repetitions has shown its failure."""
-    further: list[ObservedRun] = field(default_factory=list)
-    """its repetitions that have failed, except those of the base"""
+    failed_repetitions: list[ObservedRun] = field(default_factory=list)
+    """These repetitions in the failed arm had an anomaly, which may be another one than the run's."""
     _release: Callable[[], None] | None = None
+    """This function ends the run's reservation of clusters, if it has one."""
 
-    def hold(self, release: Callable[[], None] | None) -> None:
-        """Replace its reservation of clusters, which keeps the hunt from taking them between two turns."""
-        if self._release is not None:
-            self._release()
+    @property
+    def urgency(self) -> Urgency:
+        return self.urgency_of(self)
+
+    def replace_reservation(self, release: Callable[[], None]) -> None:
+        """Keep a new reservation of clusters, so that the hunt does not take them between two turns."""
+        self.end_reservation()
         self._release = release
 
+    def end_reservation(self) -> None:
+        if self._release is not None:
+            self._release()
+        self._release = None
+
     def end_turn(self, *, has_shown_failure: bool) -> None:
-        self.has_recurred |= has_shown_failure
-        self.fruitless = 0 if has_shown_failure else self.fruitless + 1
+        if has_shown_failure:
+            self.has_recurred = True
+            self.fruitless_turns = 0
+        else:
+            self.fruitless_turns += 1
 
     def rank(self) -> tuple[Urgency, float, int, bool]:
-        """The schedule that is nearest to a proof goes first, and one that shows nothing lets others pass.
+        """Return the key by which the queue is ordered. The run with the lowest key has the next turn.
 
-        Among equals, a crash or a wrong result precedes an outage, whose runs are slower and more often starved.
-        Old failures take few turns, and keep their order.
+        Within one urgency, the schedule that is nearest to a proof goes first, and one that shows nothing lets
+        others pass. Among equals, a crash or a wrong result precedes an outage, whose runs are slower and more often
+        starved. Old failures take few turns, and keep the order of their arrival.
         """
-        urgency = self.urgency(self)
+        urgency = self.urgency
         if urgency is Urgency.OLD:
             return urgency, 0.0, 0, False
         lead = max(FAINT_LEAD, self.schedule.lead(self.arm))
-        return urgency, -lead, self.fruitless, not self.run.is_definite
+        return urgency, -lead, self.fruitless_turns, not self.run.is_definite
 
 
 class RepetitionQueue:
-    """A thread that has joined holds the queue's lock, except while it waits for its turn or its runs."""
+    """Lets the threads that examine failed runs take turns.
+
+    A thread that has joined holds the queue's lock, except while it waits for its turn or its runs.
+    """
 
     def __init__(self) -> None:
         self._changed = Condition()
-        self._places: dict[int, QueuedRun] = {}
-        """by thread, in the order of arrival"""
+        self._queued_by_thread: dict[int, QueuedRun] = {}
+        """The runs are in the order of their arrival."""
         self._next: QueuedRun | None = None
+        """This run has the next turn."""
 
     @property
-    def place(self) -> QueuedRun:
-        """The calling thread's place."""
-        return self._places[get_ident()]
+    def own_run(self) -> QueuedRun:
+        """The run with which the calling thread has joined."""
+        return self._queued_by_thread[get_ident()]
 
     @contextmanager
-    def joined(self, place: QueuedRun) -> Iterator[None]:
+    def joined(self, queued: QueuedRun) -> Iterator[None]:
+        """Keep the calling thread's run in the queue during the block."""
         with self._changed:
-            self._places[get_ident()] = place
+            self._queued_by_thread[get_ident()] = queued
             try:
                 yield
             finally:
-                del self._places[get_ident()]
-                place.hold(None)
+                del self._queued_by_thread[get_ident()]
+                queued.end_reservation()
                 self._choose_next()
 
     def await_turn(self) -> None:
-        """Wait until no other place is more urgent. Runs that a less urgent one has begun go on meanwhile."""
-        place = self.place
+        """Wait until no other run is more urgent. Repetitions that a less urgent one has begun go on meanwhile."""
+        queued = self.own_run
         self._choose_next()
-        if self._next is not place:
-            place.hold(None)
-        self._changed.wait_for(lambda: self._next is place)
+        if self._next is not queued:
+            queued.end_reservation()
+        self._changed.wait_for(lambda: self._next is queued)
 
     def _choose_next(self) -> None:
-        self._next = min(self._places.values(), key=QueuedRun.rank, default=None)
+        self._next = min(self._queued_by_thread.values(), key=QueuedRun.rank, default=None)
         self._changed.notify_all()
 
     @contextmanager
     def executing(self, machine: SharedMachine, clusters: float) -> Iterator[None]:
         """Let others join during the block, and keep so many clusters from the hunt until the next turn."""
-        self.place.hold(machine.reserve(clusters))
+        self.own_run.replace_reservation(machine.reserve(clusters))
         self._changed.release()
         try:
             yield

@@ -1,4 +1,7 @@
-"""Executes the rounds that attribute a failure on a real cluster, and reports what they have shown."""
+"""Executes the rounds that attribute a failure on a real cluster. findings.py words what they have shown.
+
+``Attribution.examine`` has the steps: make the failure frequent, and then compare the versions.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +13,11 @@ from functools import partial
 from checkers.declarations import Severity
 from harness.diagnosis import declared
 from harness.diagnosis.identity import Identity
-from harness.gating.answers import Answer, Finding
 from harness.gating.attribution import (
     ALONE,
     BASE,
     CHANGE,
     MIXED,
-    OLD_FAILURES,
     Experiment,
     FailureCase,
     ObservedRun,
@@ -29,36 +30,20 @@ from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
 from harness.gating.real.failures.rare_failures import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
 from harness.gating.real.versions.subject import Subject
-from harness.gating.results.failed_runs import SUBJECT, finding_of_run
-from harness.gating.versions.acceptance import OF_THE_BASE
-from harness.gating.versions.changed_files import IGNORED_FILE
-from harness.limitations import LESS_LOAD, MORE_TIME, Kind, Limitation
 from harness.planning.guest import with_timing
 from harness.planning.spec import RunSpec
-from splitbrain_io.english import count, listing
+from splitbrain_io.english import count
 
-NAMES_MAX = 3
 SEARCH_SHARE = 0.5
-"""the most of the remaining time in which a failure is made frequent; the rest is for the comparison"""
+"""Making a failure frequent takes at most this share of the remaining time. The rest is for the comparison."""
 OLD_SHARE = 3
 """While the hunt goes on, an old failure gets one in so many of the clusters."""
 GRACE_S = 45.0
 """Until this long after the budget, an old failure still gets the repetitions that it needs."""
-REMEDY = (
-    f"Give each version its own with --build, merge that edit separately, or list it in {IGNORED_FILE} if it "
-    "cannot affect the system."
-)
-TEXTS = {
-    "new": f"New failure: {SUBJECT}.",
-    "old": "The base has this failure too, so it does not stop the change.",
-    "starved": "That run lacked CPU time, and none of its repetitions failed.",
-    "undecided": "This failure may be new.",
-}
-OLD_ELSEWHERE = "The base had this failure in another run, so it does not stop the change."
 
 
 class Attribution(Experiment):
-    """The origins of the failures of a real system."""
+    """Finds the origins of the failures of a real system."""
 
     limits = RoundLimits(if_known=3, if_unknown=8, if_leaning=40)
 
@@ -67,17 +52,17 @@ class Attribution(Experiment):
     ) -> None:
         super().__init__(accepted)
         self.shared: list[str] = []
-        """what the change edits although the base uses it too, so that a failure of the base proves nothing"""
+        """The change edits these files, but the base uses them too. A failure of the base then proves nothing."""
         self.has_base = True
-        """whether the base works without faults; if not, nothing is repeated"""
+        """This is false if the base fails without faults. Nothing is repeated then."""
+        self.cut_short: set[QueuedRun] = set()
+        """These runs have an old failure, and the budget has ended their repetitions."""
         self._subject = subject
         self._runs = runs
         self._note = note
         self._queue = RepetitionQueue()
         self._old_lines: set[str] = set()
-        """what nodes kept logging in the outages that the base has too"""
-        self._cut_short: set[QueuedRun] = set()
-        """the runs with an old failure whose repetitions the budget has ended"""
+        """Nodes kept logging these lines in outages that the base has too."""
 
     def saw_on_base(self, run: ObservedRun) -> None:
         super().saw_on_base(run)
@@ -86,157 +71,239 @@ class Attribution(Experiment):
     def examine(
         self, run: ObservedRun, arms: Sequence[str] = ALONE, same: Mapping[str, ObservedRun] = {}
     ) -> list[FailureCase]:
+        """Attribute a run's failures, and any others that its repetitions show. Several threads may call this."""
+        queued = QueuedRun(
+            run,
+            arm=arms[-1],
+            urgency_of=partial(self._urgency, arms),
+            pairs_that_fit=self._runs.pairs_that_fit([run]),
+        )
+        with self._queue.joined(queued):
+            self._queue.await_turn()
+            queued.is_suspect = queued.urgency is not Urgency.OLD
+            cases = self._compare_under_both_schedules(queued, arms, same)
+        for repetition in queued.failed_repetitions:
+            if not _has_new(cases) and self._has_other_failure(repetition, run, arms):
+                cases += self.examine(repetition, arms)
+        for case in cases:
+            if case.is_new:
+                return [case]
+        return cases
+
+    def _compare_under_both_schedules(
+        self, queued: QueuedRun, arms: Sequence[str], same: Round
+    ) -> list[FailureCase]:
         """Compare the versions where a run's failure is frequent, and then under the run's own schedule.
 
         The first comparison shows quickly whether the base has the failure at all. It cannot show a rise if both
-        versions then always fail, and the second one can. Several threads may call this.
+        versions then always fail, and the second one can.
         """
-        urgency = partial(self._urgency, arms)
-        place = QueuedRun(run, arms[-1], urgency, pairs=self._runs.pairs_that_fit([run]))
-        with self._queue.joined(place):
-            self._queue.await_turn()
-            place.is_suspect = urgency(place) is not Urgency.OLD
-            frequent = self._made_frequent(run, arms)
-            cases = super().examine(frequent, arms) if frequent else []
-            is_repeated = frequent and _subject_of(frequent) == _subject_of(run)
-            if not (is_repeated or any(case.is_new for case in cases)):
-                cases = list(dict.fromkeys([*cases, *super().examine(run, arms, same)]))
-        for again in place.further:
-            if not any(case.is_new for case in cases) and self._has_other_failure(again, run, arms):
-                cases = [*cases, *self.examine(again, arms)]
-        return [case for case in cases if case.is_new][:1] or cases
+        cases: list[FailureCase] = []
+        frequent = self._make_frequent(queued, arms)
+        if frequent is not None:
+            cases = self._compare_arms(frequent, arms, {}, is_suspect=queued.is_suspect)
+            if _has_new(cases) or _have_same_schedule_and_failures(frequent, queued.run):
+                return cases
+        cases += self._compare_arms(queued.run, arms, same, is_suspect=queued.is_suspect)
+        return list(dict.fromkeys(cases))
 
-    def is_suspect(self) -> bool:
-        return self._queue.place.is_suspect
-
-    def _has_other_failure(self, again: ObservedRun, run: ObservedRun, arms: Sequence[str]) -> bool:
+    def _has_other_failure(self, repetition: ObservedRun, run: ObservedRun, arms: Sequence[str]) -> bool:
         """Return whether a repetition of a run has a failure that neither the run nor any examination has met."""
-        failures = map(again.failure, self._unknown_signatures(again))
-        others = [one for one in failures if not run.has(one) and (one.name, arms) not in self._cases]
-        return bool(others) and not again.is_doubtful
+        if repetition.is_doubtful:
+            return False
+        for signature in self._unknown_signatures(repetition):
+            failure = repetition.failure(signature)
+            has_case = (failure.name, arms) in self._cases
+            if not has_case and not run.has(failure):
+                return True
+        return False
 
     def _unknown_signatures(self, run: ObservedRun) -> list[str]:
-        """Return the main anomalies of a run that neither a run of the base nor a line knows."""
-        failures = [
-            run.failure(signature) for signature in run.anomalies if signature not in run.side_effects
-        ]
-        return [one.sign for one in failures if not (self.base_has(one) or one.name in self._accepted)]
+        """Return the main anomalies of a run that no run of the base had, and that no checked-in line accepts."""
+        unknown = []
+        for signature in run.anomalies:
+            if signature in run.side_effects:
+                continue
+            failure = run.failure(signature)
+            if not self.base_has(failure) and failure.name not in self._accepted:
+                unknown.append(signature)
+        return unknown
 
-    def _urgency(self, arms: Sequence[str], place: QueuedRun) -> Urgency:
-        run = place.run
+    def _urgency(self, arms: Sequence[str], queued: QueuedRun) -> Urgency:
+        run = queued.run
         looks_new = any(case.looks_new for case in self._cases_of(run, arms))
-        if self._unknown_signatures(run) or (looks_new and place.schedule.may_lean(place.arm)):
+        may_prove_new = looks_new and queued.schedule.may_lean(queued.arm)
+        if self._unknown_signatures(run) or may_prove_new:
             return Urgency.UNDECIDED
-        if run.failure(run.anomalies[0]).crash:  # A known crash explains whatever the other nodes logged.
+        if run.worst_failure.crash:  # A known crash explains whatever the other nodes logged.
             return Urgency.OLD
-        return Urgency.OLD if run.repeated_lines <= self._old_lines else Urgency.UNFAMILIAR
+        has_only_old_lines = run.repeated_lines <= self._old_lines
+        return Urgency.OLD if has_only_old_lines else Urgency.UNFAMILIAR
 
     def _cases_of(self, run: ObservedRun, arms: Sequence[str]) -> list[FailureCase]:
+        """Return the cases that already exist for a run's failures."""
         keys = [(run.failure(signature).name, arms) for signature in run.anomalies]
         return [self._cases[key] for key in keys if key in self._cases]
 
-    def _made_frequent(self, run: ObservedRun, arms: Sequence[str]) -> ObservedRun | None:
+    def _make_frequent(self, queued: QueuedRun, arms: Sequence[str]) -> ObservedRun | None:
         """Return a run of the schedule under which a failure that may be new recurs most often, if any does."""
-        place = self._queue.place
         if not self._await_turn():
             return None
-        unknown = self._unknown_signatures(run)
-        signature = next(iter(unknown), run.anomalies[0])
+        run = queued.run
+        unknown_signatures = self._unknown_signatures(run)
+        signature = unknown_signatures[0] if unknown_signatures else run.anomalies[0]
         is_outage = declared.of_signature(signature).severity is Severity.LIVENESS
-        lines = run.repeated_lines - self._old_lines if is_outage else frozenset()
-        if not (unknown or lines):
+        unfamiliar_lines = run.repeated_lines - self._old_lines if is_outage else frozenset()
+        if not unknown_signatures and not unfamiliar_lines:
             return None
 
-        def shows(again: ObservedRun) -> bool:
-            if signature in self._unknown_signatures(again) and again.failure(signature).crash:
-                return True  # one defect can crash a node in several ways
-            return again.has(run.failure(signature)) and (not lines or bool(lines & again.repeated_lines))
-
-        search = FrequencySearch(run, signature, shows)
-        until = time.monotonic() + SEARCH_SHARE * (self._runs.until - time.monotonic())
-        # Many failures are old and certain to recur, which one run of the base shows.
-        of_base = {BASE: self._in_arm(run.spec, BASE)} if unknown else {}
-        while not search.is_over and time.monotonic() < until and self._await_turn():
-            if place.urgency(place) is Urgency.OLD or self._is_late(arms, self.limits.if_unknown):
-                break
-            self._note(f"trying longer and repeated faults, to make {signature} frequent")
-            clusters = PAIR * self._pairs(is_first_turn=not search.has_begun)
-            proposed = enumerate(search.propose(clusters - len(of_base)), 1)
-            specs = {f"search-{number}": self._in_arm(spec, arms[-1]) for number, spec in proposed}
-            ended = self._execute(specs | of_base, 1)
-            search.record(ended[: len(specs)])
-            place.further += [one for one in ended[: len(specs)] if one.anomalies]
-            place.end_turn(has_shown_failure=any(map(shows, ended)))
-            self._see_repetitions_on_base(ended[len(specs) :])
-            of_base = {}
-        if search.best is None or (shown := search.best.shown) is None or place.urgency(place) is Urgency.OLD:
+        failure = run.failure(signature)
+        search = FrequencySearch(run, signature, partial(self._shows_failure, failure, unfamiliar_lines))
+        self._run_search(search, queued, arms, with_base_run=bool(unknown_signatures))
+        best = search.best
+        if best is None or best.shown is None or queued.urgency is Urgency.OLD:
             return None
-        # It has recurred, so passing rounds can no longer put it down to a lack of CPU time.
-        only_this = replace(run, anomalies=[signature], side_effects=(), is_doubtful=False)
-        failures = run.failures if shown.has(run.failure(signature)) else shown.failures
+
+        recurrence = best.shown
+        crashed_differently = not recurrence.has(failure)
         return replace(
-            only_this, failures=failures, spec=search.best.spec, directory=shown.directory, why=shown.why
+            run,
+            spec=best.spec,
+            directory=recurrence.directory,
+            anomalies=[signature],
+            side_effects=(),
+            failures=recurrence.failures if crashed_differently else run.failures,
+            why=recurrence.why,
+            # It has recurred, so passing rounds can no longer put it down to a lack of CPU time.
+            is_doubtful=False,
         )
 
-    def _see_repetitions_on_base(self, runs: Sequence[ObservedRun]) -> None:
-        """If the base fails under the same faults, the failed run's lines may only be reworded."""
-        place = self._queue.place
-        for run in runs:
-            self.saw_on_base(run)
-            if run.has(place.run.failure(place.run.anomalies[0])):
-                self._old_lines |= place.run.repeated_lines
+    def _shows_failure(
+        self, failure: Identity, unfamiliar_lines: frozenset[str], repetition: ObservedRun
+    ) -> bool:
+        """Return whether a repetition has a failure, and one of the ``unfamiliar_lines`` if there are any."""
+        is_unknown = failure.sign in self._unknown_signatures(repetition)
+        if is_unknown and repetition.failure(failure.sign).crash:
+            return True  # One defect can crash a node in several ways.
+        if not repetition.has(failure):
+            return False
+        if not unfamiliar_lines:
+            return True
+        return not unfamiliar_lines.isdisjoint(repetition.repeated_lines)
+
+    def _run_search(
+        self, search: FrequencySearch, queued: QueuedRun, arms: Sequence[str], *, with_base_run: bool
+    ) -> None:
+        """Execute the runs that a search proposes, until it is over, its time is up, or the failure proves old."""
+        time_left_s = self._runs.until - time.monotonic()
+        until = time.monotonic() + SEARCH_SHARE * time_left_s
+        # Many failures are old and certain to recur, which one run of the base in the first turn shows.
+        base_specs = {BASE: self._in_arm(queued.run.spec, BASE)} if with_base_run else {}
+        while not search.is_over and time.monotonic() < until:
+            if not self._await_turn():
+                return
+            if queued.urgency is Urgency.OLD or self._is_too_late(queued, arms, self.limits.if_unknown):
+                return
+            self._note(f"trying longer and repeated faults, to make {search.signature} frequent")
+            clusters = PAIR * self._pairs_in_turn(queued, is_first_turn=not search.has_begun)
+            proposed = search.propose(clusters - len(base_specs))
+            search_specs = {
+                f"search-{number}": self._in_arm(spec, queued.arm) for number, spec in enumerate(proposed, 1)
+            }
+            ended = self._execute(queued, search_specs | base_specs, together=1)
+            search_runs = ended[: len(search_specs)]
+            base_runs = ended[len(search_specs) :]
+
+            search.record(search_runs)
+            queued.failed_repetitions += [run for run in search_runs if run.anomalies]
+            queued.end_turn(has_shown_failure=any(search.shows(run) for run in ended))
+            self._see_repetitions_on_base(queued.run, base_runs)
+            base_specs = {}
+
+    def _see_repetitions_on_base(self, failed_run: ObservedRun, base_runs: Sequence[ObservedRun]) -> None:
+        """Remember the base's repetitions of a failed run.
+
+        If the base has the same failure under the same faults, the failed run's log lines count as old too, because
+        the change may only have reworded them.
+        """
+        for base_run in base_runs:
+            self.saw_on_base(base_run)
+            if base_run.has(failed_run.worst_failure):
+                self._old_lines |= failed_run.repeated_lines
 
     def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
         """Execute as many rounds at once as the machine has room for. An old failure leaves most to the hunt."""
-        place = self._queue.place
-        if not done:
-            place.schedule = RoundTally()
+        queued = self._queue.own_run
+        is_first_turn = done == 0
+        if is_first_turn:
+            queued.schedule = RoundTally()
         if not self._await_turn():
             return []
-        if self._is_late(arms, self.limits.if_unknown if done or place.is_suspect else 1):
-            self._cut_short.add(place)
+        is_old_and_not_begun = is_first_turn and not queued.is_suspect
+        enough_rounds = 1 if is_old_and_not_begun else self.limits.if_unknown
+        if self._is_too_late(queued, arms, enough_rounds):
+            self.cut_short.add(queued)
             return []
-        pairs = self._pairs(is_first_turn=not done)
+
+        clusters = PAIR * self._pairs_in_turn(queued, is_first_turn=is_first_turn)
+        rounds_in_turn = max(1, clusters // len(arms))
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
-        numbers = range(done, done + max(1, PAIR * pairs // len(arms)))
-        specs = {arm: self._in_arm(run.spec, arm) for arm in arms}
-        named = {f"{arm}-{number + 1}": with_timing(specs[arm], number) for number in numbers for arm in arms}
-        ended = dict(zip(named, self._execute(named, len(arms)), strict=True))
-        rounds = [{arm: ended[f"{arm}-{number + 1}"] for arm in arms} for number in numbers]
-        failure = run.failure(run.anomalies[0])
-        place.end_turn(has_shown_failure=any(again.has(failure) for again in ended.values()))
-        place.schedule.rounds += len(rounds)
-        place.schedule.failed.update(arm for runs in rounds for arm in arms if runs[arm].has(failure))
-        place.further += [runs[arms[-1]] for runs in rounds if runs[arms[-1]].anomalies]
-        self._see_repetitions_on_base([runs[BASE] for runs in rounds])
+        rounds = self._execute_rounds(queued, run.spec, arms, range(done, done + rounds_in_turn))
+        self._record_turn(queued, run.worst_failure, rounds)
         return rounds
 
-    def _pairs(self, *, is_first_turn: bool) -> int:
+    def _execute_rounds(
+        self, queued: QueuedRun, spec: RunSpec, arms: Sequence[str], numbers: range
+    ) -> list[Round]:
+        """Execute the rounds with these numbers at once. All runs of a round have the same timing."""
+        spec_by_arm = {arm: self._in_arm(spec, arm) for arm in arms}
+        spec_by_name = {}
+        for number in numbers:
+            for arm in arms:
+                spec_by_name[_run_name(arm, number)] = with_timing(spec_by_arm[arm], number)
+        ended = self._execute(queued, spec_by_name, together=len(arms))
+        run_by_name = dict(zip(spec_by_name, ended, strict=True))
+        return [{arm: run_by_name[_run_name(arm, number)] for arm in arms} for number in numbers]
+
+    def _record_turn(self, queued: QueuedRun, failure: Identity, rounds: Sequence[Round]) -> None:
+        """Note what the rounds of a turn have shown, which decides how soon the run gets its next turn."""
+        failed_arms = [arm for runs in rounds for arm, run in runs.items() if run.has(failure)]
+        queued.end_turn(has_shown_failure=bool(failed_arms))
+        queued.schedule.rounds += len(rounds)
+        queued.schedule.failed.update(failed_arms)
+        repetitions = [runs[queued.arm] for runs in rounds]
+        queued.failed_repetitions += [run for run in repetitions if run.anomalies]
+        self._see_repetitions_on_base(queued.run, [runs[BASE] for runs in rounds])
+
+    def _pairs_in_turn(self, queued: QueuedRun, *, is_first_turn: bool) -> int:
         """Return how many pairs of runs the next turn of a search or a comparison has.
 
         Five pairs can prove a failure that always recurs. One that recurs less often needs many more, and is worth
         more than the hunt, so its later turns get the whole machine.
         """
-        place = self._queue.place
-        urgency = place.urgency(place)
-        if urgency is Urgency.UNDECIDED and place.has_recurred and not is_first_turn:
-            return place.pairs
-        usual = min(place.pairs, CLUSTERS_MAX // PAIR)
-        if urgency is Urgency.OLD and self._overdue_s < 0:
-            return max(1, usual // OLD_SHARE)
-        return usual
+        urgency = queued.urgency
+        if urgency is Urgency.UNDECIDED and queued.has_recurred and not is_first_turn:
+            return queued.pairs_that_fit
+        usual_pairs = min(queued.pairs_that_fit, CLUSTERS_MAX // PAIR)
+        is_within_budget = self._overdue_s < 0
+        if urgency is Urgency.OLD and is_within_budget:
+            return max(1, usual_pairs // OLD_SHARE)
+        return usual_pairs
 
     @property
     def _overdue_s(self) -> float:
-        """For how long the budget has been over, not counting the extra time."""
-        return time.monotonic() - (self._runs.until - self._subject.floor.extra_s)
+        """The seconds since the budget ended and the extra time began. They are negative within the budget."""
+        budget_end = self._runs.until - self._subject.floor.extra_s
+        return time.monotonic() - budget_end
 
-    def _is_late(self, arms: Sequence[str], rounds: int) -> bool:
-        """Return whether the extra time is not for this run, because so many ``rounds`` say that it is old."""
-        place = self._queue.place
-        cases = self._cases_of(place.run, arms)
-        is_compared = bool(cases) and all(case.total.rounds >= rounds for case in cases)
-        return self._overdue_s > GRACE_S and is_compared and place.urgency(place) is not Urgency.UNDECIDED
+    def _is_too_late(self, queued: QueuedRun, arms: Sequence[str], enough_rounds: int) -> bool:
+        """Return whether a run gets no further turn, because the extra time is kept for undecided failures.
+
+        It keeps its turns until each of its cases has had ``enough_rounds``.
+        """
+        cases = self._cases_of(queued.run, arms)
+        is_compared = bool(cases) and all(case.total.rounds >= enough_rounds for case in cases)
+        return self._overdue_s > GRACE_S and is_compared and queued.urgency is not Urgency.UNDECIDED
 
     def _await_turn(self) -> bool:
         """Wait for more urgent repetitions, and return whether there can be further runs."""
@@ -244,85 +311,58 @@ class Attribution(Experiment):
         return self.has_base and self._runs.has_time()
 
     def _in_arm(self, spec: RunSpec, arm: str) -> RunSpec:
+        """Return the same run on the versions of an arm."""
         subject = self._subject
-        return {BASE: subject.on_base, CHANGE: subject.on_change, MIXED: subject.unmarked}[arm](spec)
+        converters = {BASE: subject.on_base, CHANGE: subject.on_change, MIXED: subject.unmarked}
+        convert = converters[arm]
+        return convert(spec)
 
-    def _execute(self, specs: Mapping[str, RunSpec], together: int) -> Sequence[ObservedRun]:
+    def _execute(
+        self, queued: QueuedRun, specs: Mapping[str, RunSpec], together: int
+    ) -> Sequence[ObservedRun]:
         """Execute a turn's runs. The hunt begins no others while a lack of CPU may explain an undecided failure."""
-        place, machine = self._queue.place, self._runs.machine
-        pauses_hunt = place.run.is_doubtful and place.urgency(place) is Urgency.UNDECIDED
-        with self._queue.executing(machine, max(len(specs), machine.limit if pauses_hunt else 0)):
+        machine = self._runs.machine
+        pauses_hunt = queued.run.is_doubtful and queued.urgency is Urgency.UNDECIDED
+        reserved_clusters = max(len(specs), machine.limit) if pauses_hunt else len(specs)
+        with self._queue.executing(machine, reserved_clusters):
             ended = self._runs.execute(specs, len(specs), together)
-        place.pairs = self._runs.pairs_that_fit([place.run, *ended])
+        queued.pairs_that_fit = self._runs.pairs_that_fit([queued.run, *ended])
         return ended
 
     def origin(self, case: FailureCase) -> Origin:
         origin = super().origin(case)
-        is_unproven = origin == "old" and (self.shared or not self.has_base)
-        return "undecided" if is_unproven else origin
+        base_proves_nothing = bool(self.shared) or not self.has_base
+        if origin == "old" and base_proves_nothing:
+            return "undecided"
+        return origin
 
     def is_open(self, case: FailureCase) -> bool:
-        """Return whether a case is undecided, and no line accepts it."""
-        return self.origin(case) == "undecided" and not (self._may_accept(case) and self.is_accepted(case))
+        """Return whether a case is undecided, and no checked-in line accepts it."""
+        if self.origin(case) != "undecided":
+            return False
+        return not (self.may_accept(case) and self.is_accepted(case))
 
-    def _may_accept(self, case: FailureCase) -> bool:
-        return not self.has_base or (case.total.rounds > 0 and not case.looks_new)
+    def may_accept(self, case: FailureCase) -> bool:
+        """Return whether a checked-in line can accept a case.
 
-    def report(self, cases: Collection[FailureCase], answer: Answer) -> None:
-        """Add a finding for each case. One that is undecided leaves the answer open."""
-        cases = dict.fromkeys(cases)
-        answer.findings += map(self._finding, cases)
-        if any(self.origin(case) == "old" or self.is_accepted(case) for case in cases):
-            answer.limitations.append(OLD_FAILURES)
-        if any(self.origin(case) == "starved" for case in cases):
-            answer.limitations.append(
-                Limitation(Kind.BUSY_MACHINE, "a run that lacked CPU time failed", LESS_LOAD)
-            )
-        if still_open := [case for case in cases if self.is_open(case)]:
-            subject = "a failure could not be attributed to either version"
-            if all(map(self._may_accept, still_open)):
-                answer.limitations.append(Limitation(Kind.UNATTRIBUTED, subject))
-            else:
-                answer.limitations.append(Limitation(Kind.ATTRIBUTION_UNFINISHED, subject, MORE_TIME))
-
-    def _finding(self, case: FailureCase) -> Finding:
-        origin = self.origin(case)
-        if origin in ("new", "mixed"):
-            return finding_of(case, TEXTS["new"])
-        finding = finding_of(case, TEXTS[origin])
-        finding.level, finding.is_undecided = "warning", self.is_open(case)
-        if origin == "old" and not case.total.failed[BASE]:  # the count of repetitions does not show it
-            finding.text = OLD_ELSEWHERE
-        if origin == "old" and self._cut_short:
-            runs = count(len(self._cut_short), "further run")
-            finding.details.append(
-                f"The budget ended before {runs} with an old failure had been fully repeated."
-            )
-        if origin == "undecided" and self._may_accept(case):
-            finding.text = self._why_undecided(case)
-            finding.key = OF_THE_BASE + case.failure.name
-        return finding
-
-    def _why_undecided(self, case: FailureCase) -> str:
-        if not self.base_has(case.failure) and self.has_base:
-            return "This failure is too rare to tell whether it is new."
-        if not (self.shared and self.base_has(case.failure)):
-            return "The base fails without faults, so it cannot show whether this failure is new."
-        return (
-            f"Both versions have this failure, but the base did not run with its own "
-            f"{listing(self.shared, NAMES_MAX)}. {REMEDY}"
-        )
+        The case must have been compared without looking new, unless there is no base to compare with.
+        """
+        if not self.has_base:
+            return True
+        return case.total.rounds > 0 and not case.looks_new
 
 
-def _subject_of(run: ObservedRun) -> tuple[RunSpec, list[Identity]]:
-    """Return what the repetitions of a run examine."""
-    return run.spec, list(map(run.failure, run.anomalies))
+def _has_new(cases: Sequence[FailureCase]) -> bool:
+    return any(case.is_new for case in cases)
 
 
-def finding_of(case: FailureCase, text: str, key: str = "") -> Finding:
-    finding = finding_of_run(case.run.directory, case.failure.sign, text, case.run.why)
-    finding.key = key
-    if case.total.rounds:
-        finding.proof = case.evidence
-        finding.details.append(case.evidence)
-    return finding
+def _have_same_schedule_and_failures(first: ObservedRun, second: ObservedRun) -> bool:
+    """Return whether the repetitions of two runs would examine the same thing."""
+    first_failures = [first.failure(signature) for signature in first.anomalies]
+    second_failures = [second.failure(signature) for signature in second.anomalies]
+    return first.spec == second.spec and first_failures == second_failures
+
+
+def _run_name(arm: str, round_number: int) -> str:
+    """Return the name of a repetition. Rounds are numbered from zero, but named from one."""
+    return f"{arm}-{round_number + 1}"
