@@ -226,7 +226,7 @@ def test_a_known_crash_is_not_searched_for_whatever_the_nodes_log():
 
 
 @pytest.mark.parametrize(("recurrences", "widest"), [((False,), 10), ((True, False, False), 24)])
-def test_only_a_failure_that_has_recurred_gets_the_whole_machine(recurrences, widest):
+def test_only_a_comparison_that_leans_gets_the_whole_machine(recurrences, widest):
     fails = cycle(recurrences)
     attribution, runs = attribution_of(
         lambda version, _: {"anomalies": [LOST] if version == CHANGE and next(fails) else []}
@@ -238,6 +238,17 @@ def test_only_a_failure_that_has_recurred_gets_the_whole_machine(recurrences, wi
     attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert turns[0] == 10
     assert max(turns) == widest
+
+
+def test_a_failure_that_the_base_shows_in_one_of_three_runs_ends_the_search_after_one_turn():
+    base_fails = cycle((False, False, True))
+    attribution, runs = attribution_of(
+        lambda version, _: {"anomalies": [LOST] if version == BASE and next(base_fails) else []}
+    )
+    runs.pairs_that_fit = lambda _: 5
+    cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
+    assert list(map(attribution.origin, cases)) == ["old"]
+    assert sum(name.startswith("search") for name, _ in runs.ended) == 7
 
 
 def test_a_wrong_result_precedes_an_outage_until_its_repetitions_show_nothing():

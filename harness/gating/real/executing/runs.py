@@ -256,12 +256,12 @@ class Runs:
         """Execute the named runs, and return them in the same order.
 
         They start in groups of ``together``, and about ``at_once`` of them run at a time. Every other call starts
-        them in reverse order, so that neither version always starts first.
+        groups of several runs in reverse order, so that neither version always starts first.
         """
         call_number = next(self._call_numbers)
         spec_by_name = {f"{call_number:03d}-{name}": spec for name, spec in specs.items()}
         start_order = list(spec_by_name.items())
-        if call_number % 2 == 1:
+        if together > 1 and call_number % 2 == 1:
             start_order.reverse()
         groups = [dict(start_order[first : first + together]) for first in range(0, len(specs), together)]
         groups_at_once = max(1, at_once // together)

@@ -65,10 +65,6 @@ class FrequencySearch:
         self._timings = count(FIRST_TIMING)
 
     @property
-    def has_begun(self) -> bool:
-        return any(candidate.begun for candidate in self._candidates)
-
-    @property
     def is_over(self) -> bool:
         """Whether the failure is frequent enough, or the search has used up its runs."""
         failures_by_candidate = [candidate.failed for candidate in self._candidates]

@@ -43,8 +43,6 @@ class QueuedRun:
     """This many turns in a row have not shown the failure."""
     pairs_that_fit: int = 1
     """This many pairs of its repetitions fit on the machine at once."""
-    has_recurred: bool = False
-    """This is true once any of its repetitions has shown its failure."""
     failed_repetitions: list[ObservedRun] = field(default_factory=list)
     """These repetitions in the failed arm had an anomaly, which may be another one than the run's."""
     _release: Callable[[], None] | None = None
@@ -66,7 +64,6 @@ class QueuedRun:
 
     def end_turn(self, *, has_shown_failure: bool) -> None:
         if has_shown_failure:
-            self.has_recurred = True
             self.fruitless_turns = 0
         else:
             self.fruitless_turns += 1

@@ -30,7 +30,7 @@ from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
 from harness.gating.real.failures.rare_failures import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
 from harness.gating.real.versions.subject import Subject
-from harness.planning.guest import with_timing
+from harness.planning.guest import attempt, with_timing
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import count
 
@@ -38,6 +38,10 @@ SEARCH_SHARE = 0.5
 """Making a failure frequent takes at most this share of the remaining time. The rest is for the comparison."""
 OLD_SHARE = 3
 """While the hunt goes on, an old failure gets one in so many of the clusters."""
+BASE_SHARE = 3
+"""In the first turn of a search, the base gets one in so many of the clusters."""
+CLEAR_EXCESS = 2
+"""A comparison gets the whole machine once the change has failed this many times more than the base."""
 GRACE_S = 45.0
 """Until this long after the budget, an old failure still gets the repetitions that it needs."""
 
@@ -159,7 +163,7 @@ class Attribution(Experiment):
 
         failure = run.failure(signature)
         search = FrequencySearch(run, signature, partial(self._shows_failure, failure, unfamiliar_lines))
-        self._run_search(search, queued, arms, with_base_run=bool(unknown_signatures))
+        self._run_search(search, queued, arms, with_base_runs=bool(unknown_signatures))
         best = search.best
         if best is None or best.shown is None or queued.urgency is Urgency.OLD:
             return None
@@ -192,33 +196,41 @@ class Attribution(Experiment):
         return not unfamiliar_lines.isdisjoint(repetition.repeated_lines)
 
     def _run_search(
-        self, search: FrequencySearch, queued: QueuedRun, arms: Sequence[str], *, with_base_run: bool
+        self, search: FrequencySearch, queued: QueuedRun, arms: Sequence[str], *, with_base_runs: bool
     ) -> None:
         """Execute the runs that a search proposes, until it is over, its time is up, or the failure proves old."""
         time_left_s = self._runs.until - time.monotonic()
         until = time.monotonic() + SEARCH_SHARE * time_left_s
-        # Many failures are old and certain to recur, which one run of the base in the first turn shows.
-        base_specs = {BASE: self._in_arm(queued.run.spec, BASE)} if with_base_run else {}
         while not search.is_over and time.monotonic() < until:
             if not self._await_turn():
                 return
             if queued.urgency is Urgency.OLD or self._is_too_late(queued, arms, self.limits.if_unknown):
                 return
             self._note(f"trying longer and repeated faults, to make {search.signature} frequent")
-            clusters = PAIR * self._pairs_in_turn(queued, is_first_turn=not search.has_begun)
+            clusters = PAIR * self._pairs_in_turn(queued)
+            base_specs = self._first_base_runs(queued.run.spec, clusters) if with_base_runs else {}
             proposed = search.propose(clusters - len(base_specs))
             search_specs = {
                 f"search-{number}": self._in_arm(spec, queued.arm) for number, spec in enumerate(proposed, 1)
             }
-            ended = self._execute(queued, search_specs | base_specs, together=1)
-            search_runs = ended[: len(search_specs)]
-            base_runs = ended[len(search_specs) :]
+            ended = self._execute(queued, base_specs | search_specs, together=1)
+            base_runs = ended[: len(base_specs)]
+            search_runs = ended[len(base_specs) :]
 
             search.record(search_runs)
             queued.failed_repetitions += [run for run in search_runs if run.anomalies]
             queued.end_turn(has_shown_failure=any(search.shows(run) for run in ended))
             self._see_repetitions_on_base(queued.run, base_runs)
-            base_specs = {}
+            with_base_runs = False
+
+    def _first_base_runs(self, spec: RunSpec, clusters: int) -> dict[str, RunSpec]:
+        """Return repetitions on the base for the first turn of a search.
+
+        Most failures are old, and a few of these runs often show that. They then save the rest of the search.
+        """
+        on_base = self._in_arm(spec, BASE)
+        numbers = range(max(1, clusters // BASE_SHARE))
+        return {_run_name(BASE, number): attempt(on_base, number) for number in numbers}
 
     def _see_repetitions_on_base(self, failed_run: ObservedRun, base_runs: Sequence[ObservedRun]) -> None:
         """Remember the base's repetitions of a failed run.
@@ -245,7 +257,7 @@ class Attribution(Experiment):
             self.cut_short.add(queued)
             return []
 
-        clusters = PAIR * self._pairs_in_turn(queued, is_first_turn=is_first_turn)
+        clusters = PAIR * self._pairs_in_turn(queued)
         rounds_in_turn = max(1, clusters // len(arms))
         self._note(f"repeating {run.anomalies[0]} on both versions ({count(done, 'time')} so far)")
         rounds = self._execute_rounds(queued, run.spec, arms, range(done, done + rounds_in_turn))
@@ -275,14 +287,15 @@ class Attribution(Experiment):
         queued.failed_repetitions += [run for run in repetitions if run.anomalies]
         self._see_repetitions_on_base(queued.run, [runs[BASE] for runs in rounds])
 
-    def _pairs_in_turn(self, queued: QueuedRun, *, is_first_turn: bool) -> int:
+    def _pairs_in_turn(self, queued: QueuedRun) -> int:
         """Return how many pairs of runs the next turn of a search or a comparison has.
 
-        Five pairs can prove a failure that always recurs. One that recurs less often needs many more, and is worth
-        more than the hunt, so its later turns get the whole machine.
+        Five pairs can prove a failure that always recurs. One that recurs less often needs many more, so a
+        comparison gets the whole machine once the change has clearly failed more often than the base.
         """
         urgency = queued.urgency
-        if urgency is Urgency.UNDECIDED and queued.has_recurred and not is_first_turn:
+        excess_failures = queued.schedule.failed[queued.arm] - queued.schedule.failed[BASE]
+        if urgency is Urgency.UNDECIDED and excess_failures >= CLEAR_EXCESS:
             return queued.pairs_that_fit
         usual_pairs = min(queued.pairs_that_fit, CLUSTERS_MAX // PAIR)
         is_within_budget = self._overdue_s < 0
