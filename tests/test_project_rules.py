@@ -18,8 +18,7 @@ import pytest
 
 import pytest_splitbrain
 from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.defining.campaign import Campaign, Group
-from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.defining.campaign import Campaign, Group, Limits
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.planning.run_options import OPTIONS
@@ -69,7 +68,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/gating",
         "harness/hunting",
         "harness/campaigns/executing/jobs.py",
-        "harness/campaigns/defining/run_limits.py",
+        "harness/campaigns/executing/time_and_memory_limits.py",
         "harness/campaigns/calibration/recovery_time.py",
         "harness/running/recording/resource_use.py",
         "harness/campaigns/executing/shared_machine.py",
@@ -258,7 +257,7 @@ def test_nothing_decides_by_address_or_hash() -> None:
     # These only ask whether they have met an object before, so no result depends on its address.
     walk_object_graphs = (
         "gating/simulated/measuring/memory.py",
-        "gating/simulated/measuring/work.py",
+        "gating/simulated/measuring/work_counter.py",
         "raft/invariants/copies.py",
         "sim/state_changes.py",
         "shrinking/whole_state.py",

@@ -1,6 +1,6 @@
 """Calls of a user's own functions (docs/drivers.md). An operation's ``f`` names a driver, and its value is ``n``.
 
-Planning gives the generator the names of the drivers. harness/running/drivers/functions.py is the client.
+Planning gives the generator the names of the drivers. harness/running/drivers/user_functions.py is the client.
 """
 
 from __future__ import annotations

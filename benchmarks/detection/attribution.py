@@ -20,7 +20,7 @@ from harness.gating.attribution import FailureCase
 from harness.gating.real.executing.runs import RealRun, Runs
 from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.repetitions import Attribution
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
 

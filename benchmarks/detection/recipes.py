@@ -22,12 +22,12 @@ from itertools import count
 from pathlib import Path
 
 from benchmarks.earlier import ROOT
-from harness.campaigns.defining.run_limits import SpentError, within
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes import long_runs
-from harness.hunting.recipes.corpus import Corpus
-from harness.hunting.recipes.simulated import table
+from harness.hunting.recipes.rare_behaviours import Corpus
+from harness.hunting.recipes.simulated import recipe_chances
 from harness.hunting.scheduling.simulated_scheduler import LONG_SHARE
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.simulating.execute_short_runs import BROKEN, LIMITS, batch
@@ -102,7 +102,7 @@ def main() -> None:
         *SYSTEMS,
         *(str(file) for file in files if "regressions(" in file.read_text()),
     ]
-    totals: Totals = {recipe.name: Counter() for recipe in (*long_runs.RECIPES, *table.RECIPES)}
+    totals: Totals = {recipe.name: Counter() for recipe in (*long_runs.RECIPES, *recipe_chances.RECIPES)}
     with ProcessPoolExecutor(given.jobs) as pool:
         hunts = [
             pool.submit(hunt, system, bug, given.seconds, given.seed)

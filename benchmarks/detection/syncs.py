@@ -19,7 +19,7 @@ from unittest.mock import patch
 
 from benchmarks.detection import gate
 from benchmarks.earlier import ROOT
-from harness.gating.real.asking.syncs import PAIRS_MAX, SyncComparison
+from harness.gating.real.asking.removed_syncs import PAIRS_MAX, SyncComparison
 from harness.gating.real.executing.runs import PAIR, Workers
 from harness.gating.real.questions import RealQuestions
 

@@ -50,7 +50,7 @@ from harness.campaigns.failures.known_failures import FIRST, PLACE, KnownFailure
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.journal import (
     JOURNAL_FILE,
     TREND_FILE,
@@ -602,7 +602,7 @@ class CampaignRunner:
             missing,
             known,
             short=coverage.short if coverage else None,
-            limitations=caveats.limitations(runs, coverage),
+            limitations=campaign_limitations.limitations(runs, coverage),
             is_partial=self._is_partial,
         )
         totals = figures(runs, self.started)

@@ -19,7 +19,7 @@ from harness.doctor import machine, versions
 from harness.doctor.checkup import Checkup
 from harness.doctor.rows import Row, Status, conclusion
 from harness.errors import OK, UsageError, nearest
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.orchestration import listed_names
 from harness.hunting.preparing.setup_mistakes import with_advice

@@ -157,7 +157,7 @@ def gate(
     # These imports come late, because they are slow, and fail if the change has broken a built-in protocol.
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
     from harness.gating.gate import ChangeGate  # noqa: PLC0415
-    from harness.gating.real.versions.subject import Choices  # noqa: PLC0415
+    from harness.gating.real.versions.system_and_budget import Choices  # noqa: PLC0415
     from harness.gating.results import diff  # noqa: PLC0415
     from harness.gating.results.decision import SHORT_HASH_LENGTH  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415

@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.executing.cluster_pool import clusters_for
+from harness.campaigns.executing.shrinking_pool import clusters_for
 from harness.campaigns.output.time_left import left_text
 from harness.campaigns.runner import read_journal
 from harness.cli import guest_replay

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.results.failure_rate import without_repeats
+from harness.campaigns.results.duplicate_runs import without_repeats
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_journal, read_state
 from harness.comparing.metrics import COSTS

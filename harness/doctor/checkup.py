@@ -24,7 +24,7 @@ from harness.campaigns.results.journal_entry import Entry
 from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.preparing import setup_mistakes
 from harness.hunting.preparing.preparation import Prepared, prepare

@@ -15,7 +15,7 @@ from harness.hunting.preparing.setup_mistakes import flag_to_skip, with_advice
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real import first_pass
 from harness.hunting.recipes.real.service_runs import service_run
-from harness.hunting.recipes.real_state import PassRun
+from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.search_space.space import AT_START, SearchSpace, runnable
 from harness.planning.spec import RunSpec
 from nemeses.types import upgrade

@@ -6,11 +6,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.campaigns.executing.cluster_concurrency import most_clusters
-from harness.gating.real.asking.first_runs import FirstRuns
-from harness.gating.real.bench import Bench
+from harness.gating.real.asking.smoke_runs import FirstRuns
 from harness.gating.real.executing.runs import PAIR, Runs, Workers
 from harness.gating.real.failures.repetitions import Attribution
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.shared_state import Bench
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions
 from harness.gating.scope import scope_of
 from harness.gating.versions.changed_files import ChangedFiles

@@ -23,7 +23,7 @@ from harness.campaigns.output.time_left import left_text
 from harness.errors import UsageError
 from harness.gating.answers import Answer, Inquiry, SourceRange, merge_by_cause, numbered_lines
 from harness.gating.real.questions import RealQuestions
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results import skipped
 from harness.gating.results.decision import (
     CHECKED,
@@ -38,13 +38,13 @@ from harness.gating.results.decision import (
 )
 from harness.gating.results.minimum_work import FIRST_TURN_SHARE, MinimumWork
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.coverage import cases, guiding_values, untested
+from harness.gating.simulated.coverage import guiding_values, required_cases, untested
 from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
 from harness.gating.simulated.failures import base_checks, correctness
 from harness.gating.simulated.mutation import selection
 from harness.gating.simulated.mutation.advice import has_invariants
 from harness.gating.simulated.upgrades import deployment
-from harness.gating.versions import acceptance, isolation
+from harness.gating.versions import acceptance, changed_code_in_base
 from harness.gating.versions.change import HOST, Change, is_ours
 from harness.gating.versions.dask_versions import Remote
 from harness.gating.versions.edits import Edit
@@ -113,8 +113,8 @@ def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[Aff
         source = versions.source_of(spec)
         files = change.files_of(source)
         if not is_ours(source):
-            isolation.reject_copies(change, files)
-        generator_inputs = isolation.generator_inputs(change, files)
+            changed_code_in_base.reject_copies(change, files)
+        generator_inputs = changed_code_in_base.generator_inputs(change, files)
         edits = change.edits({*files, *generator_inputs})
         is_built_in = spec.system in SYSTEMS
         host_edits = [edit for edit in all_host_edits if edit not in edits] if is_built_in else []
@@ -203,7 +203,7 @@ class ChangeGate:
         if protocol.is_new:
             return
         base_spec = msgspec.structs.replace(protocol.spec, version=self._base_commit_of(protocol))
-        isolation.reject_shared(self.change, under_test(base_spec))
+        changed_code_in_base.reject_shared(self.change, under_test(base_spec))
 
     def _copy_to_workers(self, protocol: AffectedProtocol) -> AbstractContextManager[Copies | None]:
         """Return a context in which the Dask workers, if there are any, have both versions of the protocol."""
@@ -243,7 +243,7 @@ class ChangeGate:
             # The hunt is guided by the values that expressions at these sites take.
             guiding_sites = guiding_values.sites(self.change, node_edits, node_files)
             # The runs should reach each of these cases, such as both outcomes of a changed condition.
-            wanted_cases = cases.of_change(self.change, node_edits)
+            wanted_cases = required_cases.of_change(self.change, node_edits)
         self._node_edits += [edit for edit in node_edits if edit not in self._node_edits]
         triggers = [case.trigger for case in wanted_cases if case.trigger]
         checks = self._base_checks_of(protocol)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness.errors import UsageError
 from harness.gating.gate import AffectedProtocol, affected_protocols
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.two_versions import TwoVersions, with_ready_base
 from harness.gating.versions.builds import Build, Order, id_of_image
 from harness.gating.versions.change import Change, common_commit

@@ -14,10 +14,10 @@ from rich.console import Console
 from checkers.labels import label
 from harness.campaigns.failures.distinct_failures import distinct
 from harness.campaigns.output.display import announce
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.results.journal_entry import BRIEF_MAX, Entry, figures
-from harness.campaigns.results.tally import RunTally
+from harness.campaigns.results.verdict_counts import RunTally
 from harness.campaigns.results.workload_totals import overall, workload_lines
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
@@ -50,7 +50,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         *([reached.points.summary] if reached.points else []),
         *([short.points_summary] if short.points_summary else []),
         *workload_lines(reached.by_workload),
-        *full_lines(caveats.limitations(entries, reached)),
+        *full_lines(campaign_limitations.limitations(entries, reached)),
     ]
     if reached.unreached:
         summary += ["not tested by any run:", *(f"  {line}" for line in reached.unreached)]

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from harness.campaigns.criteria.pass_criteria import Judgement
-from harness.campaigns.defining.campaign import Campaign
-from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.defining.campaign import Campaign, Limits
 from harness.campaigns.executing.jobs import WorkerPool
 from harness.campaigns.failures.known_failures import KnownFailure, first_of_each_kind, of_systems, remember
 from harness.campaigns.failures.shrink_failures import (

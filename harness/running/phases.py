@@ -18,20 +18,20 @@ from harness.planning.run_options import RETRIES, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.planning.unusual_data import READS, UnusualData, unusual_client
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.clients.caller import PAUSE_NS, Caller, Wire
 from harness.running.clients.client_threads import POLL_NS, Interpreter
 from harness.running.clients.large_values import with_large_values
 from harness.running.clients.leader_routing import LeaderRouting
 from harness.running.clients.request_needs import RequestNeeds
-from harness.running.drivers.driver_calls import DriverCalls
-from harness.running.drivers.functions import Functions
+from harness.running.drivers.calls_without_faults import DriverCalls
+from harness.running.drivers.user_functions import Functions
 from harness.running.ending.endings import awaited_write, ending_of
 from harness.running.ending.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
+from harness.running.faults.crash_point_counts import PointTally
 from harness.running.faults.nemesis_driver import AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
 from harness.running.faults.point_sweep import Sweeping
-from harness.running.faults.point_tally import PointTally
-from harness.running.recording.ledger import Ledger
+from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.online_checking import OnlineChecks, Until
 from harness.running.verdict.self_checks import Attempts, Outcomes, raise_on, unhealed
 from nodes.description import Translate
@@ -159,7 +159,7 @@ class _Run:
         unserved = absent | (set(cluster.nodes) - set(planned.served))
         call = setup_caller(planned, cluster, self._attempts)
         try:
-            await requests.set_up(
+            await phase_requests.set_up(
                 self._workload,
                 cluster,
                 call,
@@ -174,7 +174,7 @@ class _Run:
             raise
         if self._is_polled:
             present = [node for node in planned.spec.member_names() if node not in unserved]
-            await requests.await_set_up(planned, cluster, call, present)
+            await phase_requests.await_set_up(planned, cluster, call, present)
         return True
 
     async def set_up_user_functions(self) -> bool:
@@ -195,7 +195,7 @@ class _Run:
 
         cluster.spawn(inject())
         self._functions.begin()
-        main = requests.main(self._planned, cluster)
+        main = phase_requests.main(self._planned, cluster)
         if self._driver_calls is not None:
             main = self._driver_calls.continued(main)
         main = self._ending.limited(main)
@@ -248,7 +248,9 @@ class _Run:
         if self._driver_calls is None and not self._has_failed:
             await self._ending.await_recovery(gone)
         if self._is_polled and not spec.operations:
-            await requests.settle(planned, cluster, self._interpreter, gone, self._ending.quiet_until_ns)
+            await phase_requests.settle(
+                planned, cluster, self._interpreter, gone, self._ending.quiet_until_ns
+            )
         return gone
 
     async def final_reads(self, gone: frozenset[str]) -> None:
@@ -259,7 +261,7 @@ class _Run:
         await cluster.refresh()
         links_before = cluster.links()
         if spec.operations or self._workload.final is not None:
-            await self._interpreter.run(requests.final(planned, cluster, gone))
+            await self._interpreter.run(phase_requests.final(planned, cluster, gone))
         if not (spec.operations or spec.drivers):
             unready = self._triggers.unready
             if not self._has_failed:

@@ -39,8 +39,8 @@ from harness.running import phases
 from harness.running.clients.request_needs import RequestNeeds
 from harness.running.faults.nemesis_driver import Triggers
 from harness.running.recording.fault_statistics import FAULT_EFFECT_CHECKER, effect_counts, late_s
+from harness.running.recording.history_checksums import Ledger
 from harness.running.recording.history_recorder import Recorder
-from harness.running.recording.ledger import Ledger
 from harness.running.recording.resource_use import ResourceMeter, Use, mark_of
 from harness.running.recording.write_outages import outages_s
 from harness.running.verdict.adjustments import CheckedRun, adjust

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from harness.campaigns.output.html_report import bars
-from harness.campaigns.results.tally import LABELS
+from harness.campaigns.results.verdict_counts import LABELS
 from harness.diagnosis import declared, prose
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View

@@ -5,7 +5,7 @@ import pytest
 from checkers import registry
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
-from harness.running.verdict.assumptions import with_durability_assumptions
+from harness.running.verdict.durability_hints import with_durability_assumptions
 from harness.running.verdict.self_checks import uncovered
 
 CHECKERS = ["linearizability", "list-append", "rw-register"]

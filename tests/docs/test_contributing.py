@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from checkers.record import Record
-from harness.hunting.recipes.simulated import table
+from harness.hunting.recipes.simulated import recipe_chances
 from harness.hunting.search_space.space import search_space
 from harness.hunting.simulating import execute_short_runs
 from harness.planning.spec import RunSpec
@@ -57,7 +57,7 @@ def test_the_fault_registers_itself_and_takes_effect(tmp_path: Path) -> None:
 def test_the_recipe_needs_one_file(tmp_path, monkeypatch):
     section = pages.text("../CONTRIBUTING.md").partition("### A recipe")[2]
     code = section.partition("```python")[2].partition("```")[0]
-    source = Path(table.__file__).read_text().replace("\nRECIPES = (", f"{code}\nRECIPES = (CROWD,")
+    source = Path(recipe_chances.__file__).read_text().replace("\nRECIPES = (", f"{code}\nRECIPES = (CROWD,")
     (tmp_path / "edited.py").write_text(source)
     crowd, *others = runpy.run_path(str(tmp_path / "edited.py"))["RECIPES"]
     monkeypatch.setattr(execute_short_runs, "RECIPES", (crowd._replace(share_ppm=None), *others))

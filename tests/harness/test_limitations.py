@@ -10,7 +10,7 @@ from xml.etree import ElementTree as ET
 import msgspec
 import pytest
 
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.workload_totals import CheckedScope
 from harness.diagnosis import run_limitations
 from harness.gating.answers import Answer
@@ -135,7 +135,7 @@ def test_the_console_never_leaves_out_a_reason_for_a_weak_pass():
 @pytest.mark.parametrize("command", SEARCHES)
 def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, command, effect):
     lacks = [sample(kind) for kind, rule in RULES.items() if rule.effect is effect]
-    monkeypatch.setattr(caveats, "_of_runs", lambda _entries: lacks)
+    monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: lacks)
     Path("c.yaml").write_text(CAMPAIGN)
     called = call(*SEARCHES[command].split())
     assert called.code == (2 if effect is Effect.INCONCLUSIVE else 0), called
@@ -165,7 +165,7 @@ def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):
 @pytest.mark.parametrize(("nodes", "kind"), [(1, Kind.NOTHING_TO_CHECK), (3, Kind.NEVER_CHECKED)])
 def test_a_single_node_has_no_convergence_to_check(nodes, kind):
     run = entry(0, nodes=nodes, scope=CheckedScope(not_checked=["convergence"]))
-    assert [one.kind for one in caveats.limitations([run])] == [kind]
+    assert [one.kind for one in campaign_limitations.limitations([run])] == [kind]
 
 
 def test_the_report_of_a_run_says_what_its_faults_lacked(call, monkeypatch):

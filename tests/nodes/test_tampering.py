@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.search_space.space import search_space
 from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.random_streams import Stream, Streams

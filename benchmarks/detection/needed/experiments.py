@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from benchmarks.earlier import ROOT
 from harness.gating.answers import Inquiry
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.costs.cost_trials import WORSE, CostTrial
+from harness.gating.simulated.costs.paired_runs import WORSE, CostTrial
 from harness.gating.simulated.coverage import guiding_values, untested
 from harness.gating.simulated.failures.read_settings import read_settings
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS, REPEATED
@@ -27,9 +27,9 @@ from harness.gating.simulated.mutation import selection
 from harness.gating.versions.change import Change
 from harness.gating.versions.edits import Edit
 from harness.hunting.preparing.preparation import prepare
-from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.recipe import Draft, generate
-from harness.hunting.recipes.simulated import table
+from harness.hunting.recipes.simulated import recipe_chances
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.varied_settings import open_settings
@@ -59,7 +59,7 @@ def failing_seeds(space: SearchSpace, runs: int, base: str | None, only: str = "
     corpus = Corpus()
     for seed in range(1, runs + 1):
         recipe = (
-            generate(table.RECIPES, Draft(space, Streams(seed), usual_short_run, corpus)).recipe
+            generate(recipe_chances.RECIPES, Draft(space, Streams(seed), usual_short_run, corpus)).recipe
             if only
             else ""
         )
@@ -92,7 +92,7 @@ def finds_more(name: str, space: SearchSpace, directed_at: str | None) -> bool:
     if len(found) < FINDS:
         print(f"found only {len(found)} times in {RUNS_MAX} runs")
         return False
-    others = [recipe for recipe in table.RECIPES if recipe.name != name]
+    others = [recipe for recipe in recipe_chances.RECIPES if recipe.name != name]
     with patch.object(execute_short_runs, "RECIPES", others):
         without = list(islice(failing_seeds(space, found[-1], directed_at), FINDS_WITHOUT))
     print(f"found in the runs {found}; without it in {without or 'none of as many'}")
@@ -141,7 +141,7 @@ def needs_scenario(name: str, spec: RunSpec, base: str) -> bool:
 
 def main() -> None:
     name, system, bug, base = sys.argv[1:]
-    is_recipe = any(recipe.name == name for recipe in table.RECIPES)
+    is_recipe = any(recipe.name == name for recipe in recipe_chances.RECIPES)
     needs = needs_recipe if is_recipe else needs_scenario
     sys.exit(0 if needs(name, RunSpec(system=system, bug=bug or None), base) else 1)
 

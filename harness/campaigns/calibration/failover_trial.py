@@ -30,9 +30,9 @@ from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.system_under_test import SystemUnderTest
 from harness.running import phases
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter
-from harness.running.drivers.functions import Functions
+from harness.running.drivers.user_functions import Functions
 from harness.running.verdict.online_checking import Until
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
@@ -163,7 +163,7 @@ class FailoverTrial:
         self._end_s = cluster.now() / SECOND + within_s
         caller = partial(phases.caller_of(planned, cluster), cluster)
         setup_call = phases.setup_caller(planned, cluster, cluster)
-        await requests.set_up(
+        await phase_requests.set_up(
             planned.workload,
             cluster,
             setup_call,
@@ -185,7 +185,7 @@ class FailoverTrial:
         )
 
         async def load() -> None:
-            await clients.run(Until(lambda: self._over, requests.main(planned, cluster)))
+            await clients.run(Until(lambda: self._over, phase_requests.main(planned, cluster)))
 
         cluster.spawn(load())
         try:

@@ -15,7 +15,6 @@ from checkers.runs.assertions import ANY_FAILED, SUFFIX
 from harness.campaigns.criteria.pass_criteria import LIMITS, Gate
 from harness.campaigns.defining.key_hints import check_keys
 from harness.campaigns.defining.matrix_labels import settings
-from harness.campaigns.defining.run_limits import Limits
 from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.fields import (
     CAMPAIGN,
@@ -50,6 +49,7 @@ BUILT_IN_DIRECTORY = Path(__file__).parents[1] / "built_in"
 FIXED = ("format", "name", "seed")
 """A campaign assigns these fields of a RunSpec itself, so its file cannot set them."""
 
+Positive = Annotated[int, msgspec.Meta(gt=0)]
 Count = Annotated[int, msgspec.Meta(ge=1, le=RUNS_MAX)]
 Seed = Annotated[int, msgspec.Meta(ge=0, le=SEED_MAX)]
 Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$")]
@@ -60,6 +60,13 @@ class Seeds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     start: Seed = 1
     count: Count = 1
+
+
+class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Resource limits for one simulated run: wall-clock seconds, and growth of the process's memory in MB."""
+
+    real_s: Positive = 1800
+    memory_mb: Positive = 4096
 
 
 class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):

@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Any, Protocol, Self
 
 import msgspec
 
-from harness.campaigns.defining.campaign import Keep, Planned, has_faults, without_faults
-from harness.campaigns.defining.run_limits import Limits, SpentError, repeating, within
+from harness.campaigns.defining.campaign import Keep, Limits, Planned, has_faults, without_faults
 from harness.campaigns.executing.cluster_concurrency import is_doubtful
 from harness.campaigns.executing.run_entry import fill_entry
 from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.campaigns.executing.time_and_memory_limits import SpentError, repeating, within
 from harness.campaigns.results.journal_entry import CONTROL, Control, Entry
 from harness.errors import UsageError
 from harness.live import cut_off
@@ -32,7 +32,7 @@ from harness.live.errors import StartError
 from harness.planning.plan import looked_up
 from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
-from harness.running.faults.point_tally import tally_file
+from harness.running.faults.crash_point_counts import tally_file
 from harness.running.recording.resource_use import Use, reaped_cpu_s
 from harness.storage import node_data
 from harness.storage.history_cache import TWIN

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.executing.cluster_pool import clusters_for
+from harness.campaigns.executing.shrinking_pool import clusters_for
 from harness.campaigns.results.journal_entry import Entry
 from harness.errors import HarnessError, UsageError
 from harness.planning.spec import RunSpec

@@ -17,7 +17,7 @@ from harness.campaigns.failures.known_failures import FIRST
 from harness.campaigns.output.fault_table import Cell, FaultTable
 from harness.campaigns.output.time_left import TimeLeft
 from harness.campaigns.results.journal_entry import Entry
-from harness.campaigns.results.tally import RunTally, Standing
+from harness.campaigns.results.verdict_counts import RunTally, Standing
 from harness.diagnosis import prose
 from splitbrain_io.console import console, detail, is_verbose, say
 from splitbrain_io.printable import printable

@@ -17,10 +17,10 @@ from harness.campaigns.criteria.expected_bugs import Hunt
 from harness.campaigns.failures.distinct_failures import Distinct, distinct
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.fault_table import default_table, fault_table
-from harness.campaigns.results import caveats, histograms
+from harness.campaigns.results import campaign_limitations, histograms
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.results.journal_entry import Entry, Figures, by_workload, figures
-from harness.campaigns.results.tally import LABELS, RunTally
+from harness.campaigns.results.verdict_counts import LABELS, RunTally
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
@@ -90,7 +90,7 @@ def campaign_report(folder: Path) -> Path:
     short_failures = {} if short is None else short.failures
     workloads = coverage.by_workload if coverage and coverage.by_workload else by_workload(long_runs)
 
-    limitations = caveats.limitations(runs, coverage)
+    limitations = campaign_limitations.limitations(runs, coverage)
     is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)
     # An inconclusive limitation is already listed as a criterion that is not met.
     listed_limitations = [

@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Literal
 import msgspec
 
 from checkers.result import Result, Verdict
-from harness.campaigns.results.tally import RunTally, Standing
+from harness.campaigns.results.verdict_counts import RunTally, Standing
 from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE, convergence

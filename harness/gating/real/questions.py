@@ -19,15 +19,15 @@ from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.campaigns.executing.cluster_concurrency import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.real.asking import costs, setup_check, tested
+from harness.gating.real.asking import change_coverage, costs, setup_check
 from harness.gating.real.asking.correctness import RealHunt
 from harness.gating.real.asking.deployment import Deployments
-from harness.gating.real.asking.first_runs import FirstRuns
-from harness.gating.real.asking.syncs import SyncComparison
-from harness.gating.real.bench import Bench
+from harness.gating.real.asking.removed_syncs import SyncComparison
+from harness.gating.real.asking.smoke_runs import FirstRuns
 from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, RealRun, Runs, Workers
 from harness.gating.real.failures.repetitions import Attribution
-from harness.gating.real.versions.subject import HUNT_SHARE, Subject
+from harness.gating.real.shared_state import Bench
+from harness.gating.real.versions.system_and_budget import HUNT_SHARE, Subject
 from harness.gating.results import skipped
 from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, STATEMENTS, TESTED, Section
 from harness.gating.versions import acceptance
@@ -95,7 +95,7 @@ class RealQuestions:
 
         answers = {CORRECT: self._answer_whether_correct(hunt)}
         if subject.evidence and subject.evidence.of_test():
-            answers[CHECKED] = tested.of_edited_tests(subject.evidence)
+            answers[CHECKED] = change_coverage.of_edited_tests(subject.evidence)
         if bench.base_failure:
             answers[DEPLOYABLE] = skipped.base_fails()
         elif not subject.is_runtime:  # For the runtime, each built-in protocol has its own answer.
@@ -322,7 +322,7 @@ class RealQuestions:
         runs_of_change = [run for run in runs if run.spec.upgrade_from is None]
         entries = [run.entry for run in runs_of_change if run.entry]
         tried = hunt.scheduler.coverage(entries, is_final=True)
-        return tested.answer(self.subject, tried, runs, self.directory, required=required)
+        return change_coverage.answer(self.subject, tried, runs, self.directory, required=required)
 
     @contextmanager
     def _asking(self, question: str, seconds: float) -> Iterator[Inquiry]:

@@ -24,7 +24,7 @@ from checkers.runs.stats import answers
 from harness.campaigns.calibration.observed_failures import last_logs
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError
-from harness.hunting.preparing import lost_connection, node_surroundings, register_probe
+from harness.hunting.preparing import lost_connection, node_files_and_ports, register_probe
 from harness.hunting.preparing.workload_trials import TRIAL_S, contained, outcome, trial_of
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.workload_ranking import telling
@@ -156,13 +156,13 @@ async def _look(
         found.mistakes.append(Mistake(START, f"without any fault, {exited}", Severity.FATAL))
         return
     writers = client_mistakes.writing_nodes(history, planned.workload.reads)
-    is_visible = node_surroundings.is_visible(planned)
+    is_visible = node_files_and_ports.is_visible(planned)
     if is_visible and writers:
-        has_data = node_surroundings.uses_data_directory(cluster, began)
+        has_data = node_files_and_ports.uses_data_directory(cluster, began)
         found.mistakes += _of_data(planned, cluster, began, space, has_data=has_data)
         if has_data or any(one.part == DATA for one in found.mistakes):
             found.checked.append(DATA)
-    elif is_visible and (misplaced := node_surroundings.misplaced_data(cluster, created)):
+    elif is_visible and (misplaced := node_files_and_ports.misplaced_data(cluster, created)):
         found.checked.append(DATA)  # without writes, only a mistake says something about the data
         found.mistakes.append(Mistake(DATA, misplaced))
     found.checked.append(REQUESTS)
@@ -172,9 +172,9 @@ async def _look(
     )
     if not (writers and planned.sut.is_probed):
         return
-    if node_surroundings.has_leads(planned):
+    if node_files_and_ports.has_leads(planned):
         found.checked.append(HOOKS)
-        if text := await node_surroundings.wrong_leader(planned, cluster, history):
+        if text := await node_files_and_ports.wrong_leader(planned, cluster, history):
             found.mistakes.append(Mistake(HOOKS, text))
     if found.problems or not may_kill or not lost_connection.applies_to(planned):
         return
@@ -198,7 +198,7 @@ async def _look(
 def _of_data(
     planned: Plan, cluster: LiveCluster, began: float, space: SearchSpace, *, has_data: bool
 ) -> Iterator[Mistake]:
-    if misplaced := node_surroundings.misplaced_data(cluster, began):
+    if misplaced := node_files_and_ports.misplaced_data(cluster, began):
         yield Mistake(DATA, misplaced)
     elif "kill" in space.faults and not has_data:
         text = (
@@ -206,7 +206,7 @@ def _of_data(
             f"or if it promises no durability, pass {flag_to_skip(space, NEED_DURABILITY)}"
         )
         yield Mistake(DATA, text, Severity.WARNING)
-    if planned.sut.max_clusters != 1 and (shared := node_surroundings.shared_port(planned, cluster)):
+    if planned.sut.max_clusters != 1 and (shared := node_files_and_ports.shared_port(planned, cluster)):
         yield Mistake(START, shared, Severity.WARNING)
 
 

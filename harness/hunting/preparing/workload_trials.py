@@ -43,8 +43,8 @@ from harness.planning.spec import SECOND, RunSpec
 from harness.planning.versions import is_stack
 from harness.running import phases
 from harness.running.faults.nemesis_driver import Triggers
+from harness.running.recording.history_checksums import Ledger
 from harness.running.recording.history_recorder import Recorder
-from harness.running.recording.ledger import Ledger
 from harness.running.verdict.checking import run_checkers
 from harness.running.verdict.client_mistakes import never_served, text_for_integer
 from harness.running.verdict.online_checking import OnlineChecks

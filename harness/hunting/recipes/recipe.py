@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.hunting.recipes.corpus import Corpus, Origin
-from harness.hunting.recipes.real_state import RealState
+from harness.hunting.recipes.rare_behaviours import Corpus, Origin
+from harness.hunting.recipes.real_hunt_state import RealState
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec

@@ -28,10 +28,10 @@ from harness.hunting.preparing.preparation import Prepared, trial_lines
 from harness.hunting.preparing.startup_faults import RiskyFaults
 from harness.hunting.preparing.workload_trials import Trials, try_pending
 from harness.hunting.recipes.long_runs import drawn
-from harness.hunting.recipes.real import first_pass, guest_runs, pairs, sweeps
+from harness.hunting.recipes.real import fault_pairs, first_pass, guest_runs, sweeps
 from harness.hunting.recipes.real.maintenance import MaintenanceTurns
-from harness.hunting.recipes.real.table import LONGER, RECIPES, due_runs
-from harness.hunting.recipes.real_state import PassRun, RealState
+from harness.hunting.recipes.real.recipe_time_shares import LONGER, RECIPES, due_runs
+from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.search_space import load
@@ -207,8 +207,8 @@ class RealScheduler(Scheduler):
             state.spent_s[run.recipe] += spec.time_limit * other_clusters
         if run.recipe == first_pass.RECIPE:
             self._first_pass.begin(run.number)
-        elif run.recipe == pairs.RECIPE:
-            state.pairs.update(pairs.planned_in(self.space, spec))
+        elif run.recipe == fault_pairs.RECIPE:
+            state.pairs.update(fault_pairs.planned_in(self.space, spec))
         elif run.recipe == LONGER:
             state.too_short.remove(spec.workload)
         self._next_seed = spec.seed + 1

@@ -29,7 +29,7 @@ from harness.campaigns.results.starvation import LoadAccount
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
-from harness.hunting.scheduling.retries import GROUP, Retries, is_only_late
+from harness.hunting.scheduling.preparation_failure_retries import GROUP, Retries, is_only_late
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of

@@ -18,8 +18,8 @@ from harness.campaigns.results.hunt_coverage import SHORT, Tried
 from harness.campaigns.results.journal_entry import Entry
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
-from harness.hunting.recipes.corpus import Corpus
 from harness.hunting.recipes.long_runs import long_run
+from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.search_space.space import tried

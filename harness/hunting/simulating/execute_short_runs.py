@@ -13,16 +13,17 @@ import msgspec
 from checkers.faults import PHASE, faults
 from checkers.history import Op
 from checkers.result import Result
-from harness.campaigns.defining.run_limits import Limits, SpentError, within
+from harness.campaigns.defining.campaign import Limits
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signatures
-from harness.hunting.recipes.corpus import Corpus
 from harness.hunting.recipes.long_runs import drawn
+from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.recipe import Draft, Generated, generate
 from harness.hunting.recipes.simulated.directed_runs import is_compared
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import message_types, usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.varied_settings import varied_settings
 from harness.hunting.simulating import code_coverage

@@ -1,4 +1,4 @@
-"""Collects the features of one run for the corpus (corpus.py)."""
+"""Collects the features of one run for the corpus (rare_behaviours.py)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.hunting.recipes.corpus import Corpus, CorpusEntry, Kind, Origin
+from harness.hunting.recipes.rare_behaviours import Corpus, CorpusEntry, Kind, Origin
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test

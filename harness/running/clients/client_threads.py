@@ -15,7 +15,7 @@ from harness.planning.random_streams import Stream
 from harness.running.clients.caller import Caller
 from harness.running.clients.leader_routing import LeaderRouting
 from harness.running.clients.request_needs import RequestNeeds
-from harness.running.recording.ledger import Sink
+from harness.running.recording.history_checksums import Sink
 from harness.runtime import Runtime
 from workloads.generators import PENDING, Context, Gen
 from workloads.port import CallError, CallTimeoutError, Client, Workload

@@ -13,11 +13,11 @@ from harness.planning.spec import SECOND
 from harness.planning.timeouts import allowance_s, quiet_s, settle_s
 from harness.planning.upgrades import is_upgrade
 from harness.running.clients.client_threads import Interpreter
-from harness.running.clients.requests import is_written
+from harness.running.clients.phase_requests import is_written
 from harness.running.ending.early_end import ClusterWithPositions, EarlyEnd, UntilWell, await_backlog
 from harness.running.ending.recovery_wait import await_allowance, write_patience_ns
 from harness.running.faults.nemesis_driver import AwaitedWrite
-from harness.running.recording.ledger import Ledger
+from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.online_checking import Until
 from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit

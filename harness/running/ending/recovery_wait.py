@@ -23,10 +23,10 @@ from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.subject import role_options
 from harness.planning.timeouts import allowance_s
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter
-from harness.running.clients.requests import is_written
-from harness.running.recording.ledger import Ledger
+from harness.running.clients.phase_requests import is_written
+from harness.running.recording.history_checksums import Ledger
 from harness.runtime import Runtime
 from workloads.generators import Context, Emission, Gen, script, time_limit
 from workloads.invocation import Invocation
@@ -137,11 +137,11 @@ async def repeat_lagging_reads(
     """Repeat the final reads, at growing intervals for up to ``agree_s``, while they lack acknowledged writes."""
     if planned.workload.final is None:
         return
-    deadline_ns = requests.agree_by(planned, runtime, quiet_until_ns)
-    pause_ns = int(requests.PAUSE_S * SECOND)
+    deadline_ns = phase_requests.agree_by(planned, runtime, quiet_until_ns)
+    pause_ns = int(phase_requests.PAUSE_S * SECOND)
     while runtime.now() < deadline_ns and any(_lags(planned, ledger, name) for name in planned.checkers):
         await runtime.sleep_until(min(deadline_ns, runtime.now() + pause_ns))
-        await interpreter.run(requests.final(planned, runtime, gone))
+        await interpreter.run(phase_requests.final(planned, runtime, gone))
         pause_ns *= 2
 
 

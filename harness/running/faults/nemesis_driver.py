@@ -13,14 +13,14 @@ from checkers.history import Op
 from checkers.liveness.streaks import only_reads
 from harness.planning.environment import Cluster
 from harness.planning.random_streams import Stream, Streams
-from harness.running.clients.requests import is_written
+from harness.running.clients.phase_requests import is_written
 from harness.running.faults.ambiguous_evidence import shares_counters, was_out_of_reach
+from harness.running.faults.crash_point_counts import PointTally
 from harness.running.faults.failed_requests import failed_during
 from harness.running.faults.point_crashes import Applied, PointCrashes
 from harness.running.faults.point_holds import PointHolds
 from harness.running.faults.point_sweep import Sweep, Sweeping
-from harness.running.faults.point_tally import PointTally
-from harness.running.recording.ledger import Ledger
+from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.online_checking import OnlineChecks
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points

@@ -14,8 +14,8 @@ from functools import partial
 from typing import cast
 
 from harness.planning.environment import Cluster
+from harness.running.faults.crash_point_counts import HELD, Point, PointTally
 from harness.running.faults.point_crashes import MS, PointCrashes
-from harness.running.faults.point_tally import HELD, Point, PointTally
 from nemeses import crash_points
 from nemeses.crash_points import DELAYS_MS, HOLD_AT, Answer, Arrival, Delay, PointPort
 from nemeses.draws import Draws

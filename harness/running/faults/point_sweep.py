@@ -24,8 +24,8 @@ from typing import NamedTuple, cast
 
 from checkers.history import Op
 from harness.planning.environment import Cluster
+from harness.running.faults.crash_point_counts import Point, PointTally
 from harness.running.faults.point_crashes import PointCrashes
-from harness.running.faults.point_tally import Point, PointTally
 from nemeses import crash_points
 from nemeses.crash_points import FOLLOWER, HOLDS_MS, LEADER, RECOVERY, SERVICE, Answer, Arrival, PointPort
 from nemeses.draws import Draws

@@ -12,11 +12,11 @@ from checkers.result import Result
 from checkers.runs import antithesis
 from harness.planning.plan import Plan
 from harness.planning.promises import with_assumptions
-from harness.running.verdict.assumptions import with_durability_assumptions
 from harness.running.verdict.checking import own_histories, with_other_version
 from harness.running.verdict.client_activity import with_client_activity
 from harness.running.verdict.client_mistakes import with_type_hint
 from harness.running.verdict.dropped_output import dropped_output
+from harness.running.verdict.durability_hints import with_durability_assumptions
 from harness.running.verdict.quoted_logs import with_safe_examples
 from harness.running.verdict.rejected_cas import with_rejected_cas
 from harness.running.verdict.storm_results import storm_results

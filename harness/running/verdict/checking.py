@@ -23,7 +23,7 @@ from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
 from harness.planning.version_loader import checker_at
-from harness.running.verdict.self_checks import vacuous
+from harness.running.verdict.nothing_checked import vacuous
 from harness.systems.port import HISTORIES
 
 __getattr__ = old_imports.attributes_of(__name__)

@@ -19,7 +19,7 @@ from checkers.history import Op
 from checkers.online import Online
 from checkers.result import Result
 from harness.errors import HarnessError, one_line
-from harness.running.recording.ledger import Sink
+from harness.running.recording.history_checksums import Sink
 from harness.runtime import Mailbox, Runtime
 from workloads.generators import Context, Gen
 

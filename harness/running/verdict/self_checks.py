@@ -4,8 +4,8 @@ A harness bug could fail a correct system or pass a broken one, so key facts are
 If they disagree, the run ends with a ``HarnessError`` instead of a verdict.
 
 This module checks that operation outcomes match the replies received, that all faults were healed, and that the
-checkers saw every operation and trace event. Other self-checks are in harness/running/recording/ledger.py,
-checkers/runs/well_formed.py and harness/sim/frame_balance.py.
+checkers saw every operation and trace event. Other self-checks are in checkers/runs/well_formed.py,
+harness/running/recording/history_checksums.py and harness/sim/frame_balance.py.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from checkers.requests import plain_name
 from checkers.result import Result
 from harness.errors import HarnessError
 from harness.running.clients.caller import Wire, client_name
-from harness.running.recording.ledger import Sink
+from harness.running.recording.history_checksums import Sink
 from harness.runtime import Believe
 from harness.storage.trace_file import TraceFile
 from nemeses.port import ANY, Link, LinkCount, NodeState
@@ -278,15 +278,6 @@ EXPECTED = {
     "unique-ids": _ok_operations,
 }
 """For each of these checkers, a function counts in the history what the checker must have examined."""
-
-
-def vacuous(result: Result) -> Result:
-    """Downgrade a ``valid`` result to ``unknown`` if the checker examined no operations or events."""
-    counts = [result.coverage[name] for name in ("operations", "events", "ops") if name in result.coverage]
-    examined_nothing = bool(counts) and not any(counts)
-    if result.verdict != "valid" or not examined_nothing:
-        return result
-    return Result("unknown", result.checker, why="nothing was checked", coverage=result.coverage)
 
 
 def unseen(

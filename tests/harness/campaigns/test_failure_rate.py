@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.campaigns.results.failure_rate import without_repeats
+from harness.campaigns.results.duplicate_runs import without_repeats
 from tests.harness.campaigns.entries import entry
 
 

@@ -11,7 +11,7 @@ from harness.campaigns.criteria.pass_criteria import Judgement
 from harness.campaigns.failures.shrink_failures import Minimized
 from harness.campaigns.output.display import run_line
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results.caveats import limitations
+from harness.campaigns.results.campaign_limitations import limitations
 from harness.campaigns.results.journal_entry import figures
 from harness.cli.campaign_output import say_failure
 from harness.cli.run import say_outcome, slow_python

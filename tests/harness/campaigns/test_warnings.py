@@ -7,7 +7,7 @@ import re
 import pytest
 
 from checkers.liveness.availability import MOSTLY_DOWN
-from harness.campaigns.results.caveats import limitations
+from harness.campaigns.results.campaign_limitations import limitations
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, Tried
 from harness.campaigns.results.journal_entry import Entry
 from harness.limitations import Kind

@@ -13,7 +13,7 @@ import pytest
 import splitbrain
 from checkers.collections.sets import SetFull
 from checkers.result import Result, Tolerated, not_checked
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.results.workload_totals import (
     CheckedScope,
@@ -108,8 +108,8 @@ def test_totals_add_up_by_workload() -> None:
     counts, guarantee = workload_lines(totals)
     assert mentions(counts, "g-set 10 of 20", "echo 0 of 10")
     assert mentions(guarantee, "g-set: Kept.")
-    [tolerated] = (one.line for one in caveats.tolerated(overall(totals)))
-    unchecked, _ = caveats.limitations([], Tried(workloads={}, shapes={}, by_workload=totals))
+    [tolerated] = (one.line for one in campaign_limitations.tolerated(overall(totals)))
+    unchecked, _ = campaign_limitations.limitations([], Tried(workloads={}, shapes={}, by_workload=totals))
     assert mentions(tolerated, "6 times in 2 runs", "promises: {consistency: linearizable}")
     assert unchecked.line.endswith(": log and memory size")
 

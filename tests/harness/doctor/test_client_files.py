@@ -10,7 +10,7 @@ from checkers.history import Op
 from harness.errors import UsageError
 from harness.live.members.start_failures import explain_exit, explain_stall
 from harness.planning.fields import TEST, resolve
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.verdict.client_mistakes import text_for_integer
 from tests.harness.doctor.test_doctor import MISTAKES, edited
 from tests.text import mentions
@@ -93,7 +93,7 @@ def set_up(workload, leader, *, follows_leader):
         return {}
 
     cluster.now, cluster.sleep_until = lambda: cluster.time, sleep_until
-    asyncio.run(requests.set_up(registry.get(workload), cluster, call, follows_leader=follows_leader))
+    asyncio.run(phase_requests.set_up(registry.get(workload), cluster, call, follows_leader=follows_leader))
     return served, cluster.time
 
 

@@ -14,7 +14,7 @@ import pytest
 from harness.cli.init_templates import PROTOCOL
 from harness.gating.answers import Answer, Finding, SourceRange
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.coverage import timing
+from harness.gating.simulated.coverage import timing_changes
 from harness.gating.simulated.failures import correctness
 from harness.gating.simulated.upgrades import deployment
 from harness.hunting.scheduling.scheduler import Bounds
@@ -95,7 +95,7 @@ def only_the_hunt(monkeypatch):
         monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
     end_hunts_after(monkeypatch, 70)
     monkeypatch.setattr(correctness, "RUNS_MIN", 10)
-    monkeypatch.setattr(timing, "PAIRS_PER_DIFFERENCE", 2)
+    monkeypatch.setattr(timing_changes, "PAIRS_PER_DIFFERENCE", 2)
     monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
     monkeypatch.setattr(correctness, "EXPLAIN_S", 300.0)
 

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from harness.gating.output import reports
-from harness.gating.real.asking import tested
+from harness.gating.real.asking import change_coverage
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.subject import Choices
+from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.results.decision import TESTED, Decision, Section
 from harness.gating.scope import scope_of
 from harness.limitations import Kind, Limitation
@@ -60,7 +60,9 @@ def gated(project, tmp_path_factory):
             subprocess.run([Path(marked.version, "kv")], preexec_fn=trace, check=True)
         ended = [RealRun(marked, runs)]
         tried = Mock(workloads={}, shapes={}, limitations=list(limitations))
-        sections = [Section("kv", TESTED, tested.answer(subject, tried, ended, runs, required=required))]
+        sections = [
+            Section("kv", TESTED, change_coverage.answer(subject, tried, ended, runs, required=required))
+        ]
         return Decision(ref="main", base="a", head="b", is_dirty=True, command="gate", sections=sections)
 
     return decide

@@ -10,7 +10,7 @@ import pytest
 
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.attribution import RoundLimits
-from harness.gating.simulated.upgrades import deployment, process_upgrades, upgrade_runs
+from harness.gating.simulated.upgrades import deployment, process_upgrades, simulated_upgrades
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
 from tests.sample_size import sized
@@ -76,7 +76,7 @@ def ask(
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
     for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT", RoundLimits(2, 3, 8))):
-        monkeypatch.setattr(upgrade_runs, name, runs)
+        monkeypatch.setattr(simulated_upgrades, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:
         for name, changes in (("old", old), ("new", edits)):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UsageError
-from harness.gating.real.versions.subject import Choices
+from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.scope import scope_of
 from harness.gating.versions.changed_files import IGNORED_FILE
 from harness.limitations import Effect

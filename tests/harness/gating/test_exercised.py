@@ -8,9 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
-from harness.gating.simulated.coverage import cases, timing, untested
+from harness.gating.simulated.coverage import required_cases, timing_changes, untested
 from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
 from harness.gating.versions.change import Change
 from harness.limitations import Kind, Limitation
@@ -38,7 +38,7 @@ def observed(tmp_path):
             file.write_text(source)
         change = Change(tmp_path / "new", tmp_path / "old")
         edits = change.edits(files[1:])
-        wanted = cases.of_change(change, edits)
+        wanted = required_cases.of_change(change, edits)
         steps = [runpy.run_path(str(file))["step"] for file in files]
         with probing(untested.statements(edits), [one.trigger for one in wanted if one.trigger]) as probes:
             probes.attach()
@@ -181,7 +181,7 @@ def test_each_function_gets_a_warning_before_any_gets_a_second(observed):
     ("differing", "retimed", "counted"), [(10, 0, 10), (9, 3, 9), (0, 10, 10), (0, 0, 0)]
 )
 def test_a_difference_in_timing_counts(monkeypatch, differing, retimed, counted):
-    monkeypatch.setattr(timing, "retimed_runs", lambda *_: retimed)
+    monkeypatch.setattr(timing_changes, "retimed_runs", lambda *_: retimed)
     assert differing_runs(Mock(), Mock(scheduler=Mock(differing=differing))) == counted
 
 
@@ -252,7 +252,7 @@ def test_splitting_a_change_is_advised_only_if_it_has_more_than_a_requirement(
 )
 def test_a_gate_passes_on_the_warnings_of_its_hunt(project, monkeypatch, kind, is_shown):
     end_hunts_after(monkeypatch, 15)
-    monkeypatch.setattr(caveats, "_of_runs", lambda _entries: [Limitation(kind, "the-gap")])
+    monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: [Limitation(kind, "the-gap")])
     project.edit(REWRITTEN)
     assert project.gate("--minutes=30").code == 0
     lacks = answer_to(project, CORRECT)["limitations"]

@@ -13,7 +13,7 @@ from checkers.result import Tolerated
 from harness.campaigns.results.workload_totals import CheckedScope
 from harness.gating.answers import Answer, Finding, SourceRange, merge_by_cause
 from harness.gating.output import reports
-from harness.gating.real.asking import tolerated
+from harness.gating.real.asking import tolerated_events
 from harness.gating.real.executing.runs import RealRun
 from harness.gating.results import diff, skipped
 from harness.gating.results.decision import CORRECT, DEPLOYABLE, SLOWER, Section
@@ -123,9 +123,9 @@ def real_run(name, *kinds):
 def test_only_what_is_more_frequent_or_weakens_the_verdict_is_notable():
     runs = [real_run(f"001-base-{n}", "usual") for n in range(4)]
     runs += [real_run(f"001-change-{n}", "usual", "frequent") for n in range(4)]
-    pairs = tolerated.paired(runs)
+    pairs = tolerated_events.paired(runs)
     hunt = [real_run("hunt", "usual", "once", "panic"), *(change for _, change in pairs)]
-    lines = " ".join(tolerated.notable(hunt, pairs))
+    lines = " ".join(tolerated_events.notable(hunt, pairs))
     assert mentions(lines, "frequent", "panic")
     assert "usual" not in lines
     assert "once" not in lines

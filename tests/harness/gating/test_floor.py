@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.gating.real.asking.correctness import RealHunt
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.results.minimum_work import MINUTES_MAX, MinimumWork
 from harness.limitations import Effect, Limitation
 from harness.planning.spec import RunSpec

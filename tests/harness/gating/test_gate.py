@@ -13,7 +13,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.defining.campaign import Limits
 from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
 from harness.gating.answers import Answer

@@ -15,7 +15,7 @@ import pytest
 
 from harness.gating.simulated.coverage.guiding_values import sites
 from harness.gating.versions.change import Change
-from harness.hunting.recipes.corpus import Corpus, CorpusEntry, Feature, Kind, Origin
+from harness.hunting.recipes.rare_behaviours import Corpus, CorpusEntry, Feature, Kind, Origin
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.recipes.simulated.directed_runs import most_similar
 from harness.hunting.search_space.space import search_space

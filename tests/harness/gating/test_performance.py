@@ -16,7 +16,7 @@ from harness.comparing.metrics import RESOURCES, parse_tolerances
 from harness.errors import UsageError
 from harness.gating.answers import Answer, Inquiry
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.costs.cost_trials import ranked, undecided
+from harness.gating.simulated.costs.paired_runs import ranked, undecided
 from harness.gating.simulated.measuring.scenarios import NO_CATCH_UP, Measurements, measure
 from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec

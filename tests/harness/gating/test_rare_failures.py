@@ -25,7 +25,7 @@ from harness.gating.real.failures.rare_failures import RUNS_MAX
 from harness.gating.real.failures.repetition_queue import QueuedRun, Urgency
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.failures.stronger_schedules import stronger_schedules
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.storage import logs
 from nemeses.fault import Fault, Trigger
 from nemeses.schedule import check_faults

@@ -17,12 +17,12 @@ from harness.gating.attribution import BASE, CHANGE
 from harness.gating.output import reports
 from harness.gating.real.asking import costs
 from harness.gating.real.asking.deployment import Deployments, mixed_exceptions
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import RealRun, Runs
 from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.questions import RealQuestions
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.shared_state import Bench
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.results.decision import CORRECT, Section
 from harness.gating.simulated.upgrades.deployment import MIXED
 from harness.gating.versions import acceptance

@@ -16,10 +16,10 @@ import yaml
 from harness.cli.init_gate import FILE
 from harness.cli.init_templates import INSTALLED
 from harness.errors import UsageError
-from harness.gating.real.asking import tested
+from harness.gating.real.asking import change_coverage
 from harness.gating.real.changed_lines.python_marks import Marks
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.subject import Choices
+from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.scope import scope_of
 from harness.gating.versions import builds
 from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles
@@ -293,7 +293,7 @@ def test_only_runs_with_marks_show_that_a_line_never_ran(project):
     [subject] = subjects(sys.executable, "protocol.py")
     tried = Mock(workloads={}, shapes={}, skipped={}, dropped={}, unreached=[], limitations=[])
     for spec, findings in ((subject.spec, 0), (subject.marked(subject.spec), 1)):
-        answer = tested.answer(subject, tried, [RealRun(spec)], project.root, required=True)
+        answer = change_coverage.answer(subject, tried, [RealRun(spec)], project.root, required=True)
         assert len(answer.findings) == findings
 
 

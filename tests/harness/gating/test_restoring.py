@@ -15,7 +15,7 @@ import pytest
 
 from harness.cli.init_templates import FILES
 from harness.errors import UsageError
-from harness.gating.real.versions.subject import Choices
+from harness.gating.real.versions.system_and_budget import Choices
 from harness.gating.results import diff
 from harness.gating.scope import scope_of
 from harness.gating.versions.change import Change

@@ -3,9 +3,10 @@
 import pytest
 
 from checkers.history import Op
-from harness.gating.simulated.costs.cost_trials import WORSE, Result, ranked
+from harness.gating.simulated.costs.paired_runs import WORSE, Result, ranked
+from harness.gating.simulated.costs.rejected_requests import new_rejections
 from harness.gating.simulated.costs.slowdowns import slowdowns
-from harness.gating.simulated.measuring.rejections import new_rejections, responses
+from harness.gating.simulated.measuring.responses import responses
 from harness.gating.versions import acceptance
 from harness.gating.versions.acceptance import Acceptance
 from tests.text import mentions

@@ -11,7 +11,7 @@ from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent,
 from harness.gating.output import reports, terminal
 from harness.gating.results import skipped
 from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
-from harness.gating.simulated.coverage import timing
+from harness.gating.simulated.coverage import timing_changes
 from harness.gating.simulated.upgrades import deployment
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.space import search_space
@@ -132,10 +132,10 @@ def test_adjacent_lines_keep_their_indentation(tmp_path):
 @pytest.mark.needs("git")
 @pytest.mark.parametrize(("delay", "retimed"), [("2_000_000", 2), ("10**6", 0)])
 def test_another_timeout_is_a_difference(project, monkeypatch, delay, retimed):
-    monkeypatch.setattr(timing, "PAIRS_PER_DIFFERENCE", 3)
+    monkeypatch.setattr(timing_changes, "PAIRS_PER_DIFFERENCE", 3)
     source = "from splitbrain import SetTimer\n" + REFACTORED.replace(
         "[write]", "[write, SetTimer('t', DELAY, DELAY)]"
     )
     project.commit(source.replace("DELAY", "1_000_000"))
     project.edit(source.replace("DELAY", delay))
-    assert timing.retimed_runs(search_space(RunSpec(system="protocol.py")), "main", 1, 2) == retimed
+    assert timing_changes.retimed_runs(search_space(RunSpec(system="protocol.py")), "main", 1, 2) == retimed

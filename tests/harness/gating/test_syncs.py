@@ -11,10 +11,10 @@ import pytest
 from harness.campaigns.results.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary, terminal
-from harness.gating.real.asking import syncs
+from harness.gating.real.asking import removed_syncs
 from harness.gating.real.asking.sync_counts import Operation, SyncStep, counted, missing_syncs, operations_of
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results.decision import CORRECT, Decision, Section
 from harness.gating.versions import acceptance
 from harness.hunting.search_space.space import SearchSpace
@@ -137,8 +137,8 @@ except OSError: os.unlink("b")
 @pytest.fixture
 def compare(tmp_path, monkeypatch):
     """Compare two versions whose runs follow these scripts, of which the last repeats."""
-    monkeypatch.setattr(syncs.points, "missing", lambda: "")
-    monkeypatch.setattr(syncs, "runnable", lambda _: True)
+    monkeypatch.setattr(removed_syncs.points, "missing", lambda: "")
+    monkeypatch.setattr(removed_syncs, "runnable", lambda _: True)
     spec = RunSpec(bin="/bin/true", env="process")
     space = SearchSpace(spec, ["g-set"], {"kill": ["kill:all"], "power-loss": ["power-loss:all"]})
 
@@ -156,7 +156,7 @@ def compare(tmp_path, monkeypatch):
 
         bench = Mock(subject=Subject(spec, "/"), prepared=SimpleNamespace(space=space), has_failed=False)
         bench.runs.execute = lambda specs: [run(name, spec) for name, spec in specs.items()]
-        [finding] = syncs.SyncComparison(bench, 1).findings()
+        [finding] = removed_syncs.SyncComparison(bench, 1).findings()
         return finding, ended, [call.args[0] for call in bench.examine.call_args_list]
 
     return compared
@@ -254,7 +254,7 @@ def test_the_summary_of_a_pass_has_the_warning_and_its_remedy_after_another_warn
 def test_a_compared_run_fits_the_cluster_and_the_users_limit(fields, stated, faults, time_limit):
     base = RunSpec(bin="/bin/true", env="process", **fields)
     space = SearchSpace(base, ["g-set"], {"kill": ["kill:all"], "restart": ["restart:all"]}, stated=stated)
-    spec = syncs.compared_run(space, 1)
+    spec = removed_syncs.compared_run(space, 1)
     assert ([fault.family for fault in spec.faults], spec.time_limit) == (faults, time_limit)
 
 

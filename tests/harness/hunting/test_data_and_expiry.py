@@ -8,8 +8,8 @@ from harness.errors import UsageError
 from harness.hunting.preparing.large_value_trial import obstacle_in
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real import expiry_runs, growth
-from harness.hunting.recipes.real.table import RECIPES, due_runs
-from harness.hunting.recipes.real_state import RealState
+from harness.hunting.recipes.real.recipe_time_shares import RECIPES, due_runs
+from harness.hunting.recipes.real_hunt_state import RealState
 from harness.hunting.recipes.recipe import Draft
 from harness.hunting.search_space.run_length import Expiry
 from harness.hunting.search_space.space import never_generated, search_space

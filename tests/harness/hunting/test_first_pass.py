@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from harness.campaigns.results.journal_entry import FaultEffects
 from harness.campaigns.runner import read_state
 from harness.hunting.recipes.real import first_pass, sweeps
-from harness.hunting.recipes.real_state import PassRun, RealState
+from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams

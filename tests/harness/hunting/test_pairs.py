@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.recipes.real import pairs
+from harness.hunting.recipes.real import fault_pairs
 from harness.hunting.recipes.recipe import Draft
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.plan import make_plan
@@ -25,14 +25,14 @@ def drawn(space, seed, unproven=(), earlier=()):
     draft = Draft(space, Streams(seed), None)
     draft.hunt.pairs.update(earlier)
     draft.hunt.unproven = set(unproven)
-    return pairs.paired_run(draft, Streams(seed).stream("test"))
+    return fault_pairs.paired_run(draft, Streams(seed).stream("test"))
 
 
 def pairs_of(space, **state):
     earlier = []
     for seed in range(40):
         spec = drawn(space, seed, earlier=earlier, **state)
-        earlier += pairs.planned_in(space, spec)
+        earlier += fault_pairs.planned_in(space, spec)
         faults = spec.faults
         yield from zip(faults[::2], faults[1::2], strict=True)
 

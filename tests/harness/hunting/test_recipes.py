@@ -12,8 +12,8 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import long_run
 from harness.hunting.recipes.recipe import Draft, Recipe, generate
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.scheduling.real_scheduler import RealScheduler
 from harness.hunting.scheduling.scheduler import Bounds, Goal
 from harness.hunting.search_space.space import SearchSpace, search_space

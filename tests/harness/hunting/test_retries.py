@@ -16,7 +16,7 @@ from harness.campaigns.calibration.recovery_time import NO_FAILOVER_S, planned_s
 from harness.cli.init_templates import PROTOCOL
 from harness.hunting.preparing import workload_trials
 from harness.hunting.preparing.preparation import prepare
-from harness.hunting.scheduling import retries
+from harness.hunting.scheduling import preparation_failure_retries
 from harness.hunting.search_space.space import SearchSpace, calibrated, search_space
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
@@ -82,7 +82,7 @@ def test_an_outage_is_stored_and_repeated_first(call: Call, monkeypatch: pytest.
 
 
 def test_a_slow_cluster_corrects_the_recovery_time(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(retries, "_recovery_s", lambda *_: 31.0)
+    monkeypatch.setattr(preparation_failure_retries, "_recovery_s", lambda *_: 31.0)
     side_by_side(monkeypatch)
     made = install(
         monkeypatch,
@@ -95,7 +95,7 @@ def test_a_slow_cluster_corrects_the_recovery_time(call: Call, monkeypatch: pyte
 
 
 def test_a_slow_cluster_that_loses_data_still_fails(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(retries, "_recovery_s", lambda *_: 31.0)
+    monkeypatch.setattr(preparation_failure_retries, "_recovery_s", lambda *_: 31.0)
     install(monkeypatch, lambda spec: "invalid" if is_retry(spec) else "valid")
     assert hunted(call, monkeypatch, "--runs", "1", "--clusters", "1", space=stalled_space())[0] == 1
 
@@ -150,7 +150,7 @@ def test_a_node_that_never_serves_after_a_restart_fails_the_hunt(call: Call) -> 
     assert called.code == 1, called
     [run] = Path("store/hunt-node/latest/runs").iterdir()
     assert mentions(called.out, "no-progress-after-heal", run.name, "preparation")
-    assert retries._recovery_s(RunSpec(), run) is None
+    assert preparation_failure_retries._recovery_s(RunSpec(), run) is None
 
 
 @pytest.mark.parametrize(("second", "is_open"), [("durable", False), ("agreed", True)])

@@ -7,8 +7,8 @@ from checkers.history import Op
 from harness.campaigns.calibration.failover_trial import Recovery, writers_in
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
-from harness.hunting.recipes.real import first_pass, pairs
-from harness.hunting.recipes.real.table import OF_A_GATE, PAIRS_AFTER
+from harness.hunting.recipes.real import fault_pairs, first_pass
+from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE, PAIRS_AFTER
 from harness.hunting.recipes.recipe import Draft
 from harness.hunting.scheduling.real_scheduler import RealScheduler
 from harness.hunting.scheduling.scheduler import Bounds
@@ -103,7 +103,7 @@ def test_every_pair_is_tried_at_every_role_before_any_is_repeated(space_of):
     draft = Draft(space, Streams(1), None)
     for seed in range(3):
         draft.hunt.pairs.update(
-            pairs.planned_in(space, pairs.paired_run(draft, Streams(seed).stream("test")))
+            fault_pairs.planned_in(space, fault_pairs.paired_run(draft, Streams(seed).stream("test")))
         )
     assert set(draft.hunt.pairs.values()) == {1}
     assert {role for _, role, _ in draft.hunt.pairs} == {"primary", "replica"}
@@ -124,8 +124,8 @@ def test_a_new_leader_can_stay_down_if_the_others_should_serve(space_of, may_los
     draft = Draft(replace(space_of(LEADS), may_lose=may_lose), Streams(1), None)
     faults = []
     for seed in range(20):
-        spec = pairs.paired_run(draft, Streams(seed).stream("test"))
-        draft.hunt.pairs.update(pairs.planned_in(draft.space, spec))
+        spec = fault_pairs.paired_run(draft, Streams(seed).stream("test"))
+        draft.hunt.pairs.update(fault_pairs.planned_in(draft.space, spec))
         faults += [fault for fault in spec.faults if fault.trigger and fault.trigger.kind == "role"]
     assert {fault.until_write for fault in faults if fault.target == "leader"} == stays_down
     assert faults[0].until_write == bool(may_lose)
@@ -144,7 +144,8 @@ def test_a_fixed_primary_lacks_no_variant_that_needs_a_new_leader(space_of, foun
     assert space.base.recovery_s < 1
     assert ("partition:every-leader" in tried(space, []).shapes) != is_fixed
     assert (
-        pairs.ELECTION.trigger in [m.trigger for m in pairs.recovery_events(Draft(space, Streams(1), None))]
+        fault_pairs.ELECTION.trigger
+        in [m.trigger for m in fault_pairs.recovery_events(Draft(space, Streams(1), None))]
     ) != is_fixed
 
 
@@ -168,7 +169,7 @@ def test_a_variant_that_is_too_long_for_the_time_limit_is_not_tried_for_ever(spa
 
 def test_only_runs_that_leave_the_leader_unpaused_get_a_low_rate(space_of):
     space = replace(space_of(LEADS), faults={**FAULTS, "pause": ["pause:leader"]})
-    specs = [run.spec for run in planned(space, 50, seconds=6000) if run.recipe == pairs.RECIPE]
+    specs = [run.spec for run in planned(space, 50, seconds=6000) if run.recipe == fault_pairs.RECIPE]
     slow = [spec for spec in specs if spec.rate < first_pass.RATE]
     pausing = [
         spec for spec in specs if ("pause", "leader") in {(one.family, one.target) for one in spec.faults}

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from harness.gating.simulated.failures.read_settings import read_settings
 from harness.gating.versions.edits import edits
 from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import short_run, usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.search_space.space import search_space, tried
 from harness.hunting.search_space.varied_settings import default_settings, varied_settings
 from harness.hunting.simulating.execute_short_runs import batch

@@ -7,8 +7,8 @@ import pytest
 from checkers.liveness.quorums import allowance_s
 from harness.diagnosis.severity import signatures
 from harness.hunting.recipes.recipe import Draft, Recipe, generate
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.search_space.space import never_generated, search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams

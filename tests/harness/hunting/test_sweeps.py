@@ -12,8 +12,8 @@ from harness.hunting.recipes.real import sweeps
 from harness.hunting.search_space.space import SearchSpace, search_space, tried
 from harness.live.faults.intercept import file_pattern
 from harness.planning.spec import RunSpec
+from harness.running.faults.crash_point_counts import PointTally, tally_file
 from harness.running.faults.point_sweep import DUE_MS_MAX, wait_ms
-from harness.running.faults.point_tally import PointTally, tally_file
 
 BASE = RunSpec(system="etcd", env="process", recovery_s=1.0)
 SPACE = SearchSpace(BASE, ["register", "txn-list-append"], {"step": [sweeps.KILLS, sweeps.POWER_LOSSES]})

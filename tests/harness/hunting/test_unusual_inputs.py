@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from checkers.requests import parse
 from harness.diagnosis.severity import signatures
 from harness.hunting.recipes.recipe import Draft, generate
+from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
-from harness.hunting.recipes.simulated.table import RECIPES
 from harness.hunting.search_space.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams

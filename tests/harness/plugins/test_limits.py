@@ -11,8 +11,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaigns.defining.campaign import Overrides, load, plan
-from harness.campaigns.defining.run_limits import Limits, SpentError, within
+from harness.campaigns.defining.campaign import Limits, Overrides, load, plan
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.campaigns.output.display import CampaignProgress
 from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
@@ -64,7 +64,7 @@ def hoard() -> None:
 
 
 def test_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.defining.run_limits.LOOK_S", 0.02)
+    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.02)
     with pytest.raises(SpentError, match="memory limit of 20 MB"), within(Limits(memory_mb=20)):
         hoard()
 
@@ -88,7 +88,7 @@ def test_an_outer_timer_outlives_the_limits(outer_alarm):
 
 
 def test_an_outer_timer_fires_once_during_a_limited_run(outer_alarm, monkeypatch):
-    monkeypatch.setattr("harness.campaigns.defining.run_limits.LOOK_S", 0.01)
+    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.01)
     signal.setitimer(signal.ITIMER_REAL, 0.05)
     with within(Limits(real_s=60)):
         while not outer_alarm:
@@ -98,9 +98,9 @@ def test_an_outer_timer_fires_once_during_a_limited_run(outer_alarm, monkeypatch
 
 def test_limits_hold_without_a_timer_signal(monkeypatch):
     monkeypatch.delattr(signal, "setitimer")
-    monkeypatch.setattr("harness.campaigns.defining.run_limits.LOOK_S", 0.01)
+    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.01)
     monkeypatch.setattr(
-        "harness.campaigns.defining.run_limits.resident_mb", itertools.count(step=10).__next__
+        "harness.campaigns.executing.time_and_memory_limits.resident_mb", itertools.count(step=10).__next__
     )
 
     def wait():

@@ -10,8 +10,8 @@ from checkers.runs.assertions import SLOW_RECOVERY, Assertions
 from harness.errors import UserCodeError
 from harness.planning.plan import make_plan
 from harness.running.clients.client_threads import Interpreter
-from harness.running.drivers.driver_calls import DriverCalls
-from harness.running.drivers.functions import Functions
+from harness.running.drivers.calls_without_faults import DriverCalls
+from harness.running.drivers.user_functions import Functions
 from harness.running.recording.history_recorder import Recorder
 from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes

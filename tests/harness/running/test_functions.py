@@ -19,8 +19,8 @@ from harness.errors import UsageError, UserCodeError
 from harness.planning.plan import make_plan
 from harness.running.drivers import failed_assertion
 from harness.running.drivers.failed_assertion import failure_of
-from harness.running.drivers.functions import Functions
 from harness.running.drivers.stack import Call, Stack
+from harness.running.drivers.user_functions import Functions
 from harness.running.recording.history_recorder import Recorder
 from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes

@@ -17,7 +17,7 @@ from harness.running.faults.nemesis_driver import (
     NemesisDriver,
     Triggers,
 )
-from harness.running.recording.ledger import Ledger
+from harness.running.recording.history_checksums import Ledger
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
 from tests.checkers.histories import History

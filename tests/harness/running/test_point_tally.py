@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.running.faults.point_tally import PointTally
+from harness.running.faults.crash_point_counts import PointTally
 
 POINT = ("leader", "sync wal")
 

@@ -9,7 +9,7 @@ from checkers.history import Op
 from harness.live.trace import Follower
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.clients.requests import agree_by
+from harness.running.clients.phase_requests import agree_by
 from harness.running.ending.endings import Ending
 from workloads.invocation import Invocation
 

@@ -10,8 +10,8 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Stream
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.clients import requests
-from harness.running.clients.requests import Paced
+from harness.running.clients import phase_requests
+from harness.running.clients.phase_requests import Paced
 from harness.running.run import execute
 from harness.systems.redis import Redis
 from workloads import register
@@ -41,8 +41,8 @@ def test_final_reads_last_until_a_dead_system_can_be_told(
     monkeypatch.setattr(Redis, "programs", ())  # the run is only planned
     env = "sim" if system == "raft" else "process"
     planned = make_plan(RunSpec(system=system, env=env, nodes=3, recovery_s=recovery_s, nemesis=["kill"]))
-    reads = requests.final(planned, Clock())
-    assert isinstance(reads, requests.IdleTimeout)
+    reads = phase_requests.final(planned, Clock())
+    assert isinstance(reads, phase_requests.IdleTimeout)
     assert reads.limit == patience_s * SECOND
 
 
@@ -56,7 +56,9 @@ def test_a_run_begins_when_replicas_show_the_set_up(lag_s: int, waited_s: float)
         balance = 10 if node == "n0" or clock.time >= lag_s * SECOND else None
         return {"txn": [["r", account, balance] for _, account, _ in body["txn"]]}
 
-    asyncio.run(requests.await_set_up(make_plan(RunSpec(workload="bank")), clock, call, ("n0", "n1", "n2")))
+    asyncio.run(
+        phase_requests.await_set_up(make_plan(RunSpec(workload="bank")), clock, call, ("n0", "n1", "n2"))
+    )
     assert clock.time == waited_s * SECOND
 
 
@@ -76,7 +78,7 @@ def test_a_rejected_set_up_names_the_node_that_rejected_it() -> None:
     cluster = Clock()
     cluster.nodes = ("n0", "n1")
     with pytest.raises(UsageError, match=r"^n1 .*`add` .*setup .*g-counter .*error 10"):
-        asyncio.run(requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
+        asyncio.run(phase_requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
 
 
 def test_a_paced_generator_keeps_its_rate_and_draws_each_operation_once():

@@ -8,7 +8,7 @@ import pytest
 
 import splitbrain
 from checkers.runs.antithesis import check_run
-from harness.campaigns.results.caveats import limitations
+from harness.campaigns.results.campaign_limitations import limitations
 from harness.campaigns.results.journal_entry import Entry
 from harness.live.containers.image import BASE
 from harness.live.third_party.sdk_output import FILE, SdkOutput

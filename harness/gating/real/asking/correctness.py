@@ -12,24 +12,24 @@ from threading import Event
 from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.defining.campaign import Limits
 from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results.journal_entry import Entry
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.real.asking import tolerated
+from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import PAIR, RealRun
 from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.rare_failures import USUAL_S
-from harness.gating.real.versions.subject import HUNT_SHARE
+from harness.gating.real.shared_state import Bench
+from harness.gating.real.versions.system_and_budget import HUNT_SHARE
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
 from harness.gating.results.minimum_work import FIRST_TURN_SHARE, ExtraTime
 from harness.gating.simulated.failures.correctness import QuietProgress, tolerated_by, warnings_of
 from harness.hunting.orchestration import open_runner
-from harness.hunting.recipes.real.table import OF_A_GATE
+from harness.hunting.recipes.real.recipe_time_shares import OF_A_GATE
 from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
 from harness.hunting.scheduling.real_scheduler import RealScheduler
 from harness.hunting.scheduling.scheduler import Bounds, Goal
@@ -247,9 +247,9 @@ class RealHunt:
         answer.limitations += self._limitations
 
         answer.tolerated = tolerated_by(state.tried)
-        pairs = tolerated.paired(bench.runs.ended)
+        pairs = tolerated_events.paired(bench.runs.ended)
         paired_runs_of_change = [change for _base, change in pairs]
-        answer.notable = list(tolerated.notable([*self.runs, *paired_runs_of_change], pairs))
+        answer.notable = list(tolerated_events.notable([*self.runs, *paired_runs_of_change], pairs))
         if bench.base_failure:
             answer.findings.append(_base_failure_finding(bench.base_failure))
         report_cases(bench.attribution, bench.cases, answer)

@@ -14,10 +14,10 @@ from harness.comparing.sequential import LOOKS, look
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.errors import UsageError
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import RealRun, plain_run
+from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
-from harness.gating.simulated.costs.cost_trials import (
+from harness.gating.simulated.costs.paired_runs import (
     HEADINGS,
     MORE_TIME_OR_TOLERANCE,
     UNDECIDED,
@@ -31,8 +31,9 @@ from harness.gating.simulated.costs.cost_trials import (
     series_of,
     with_floor,
 )
+from harness.gating.simulated.costs.rejected_requests import new_rejections
 from harness.gating.simulated.costs.slowdowns import slowdowns
-from harness.gating.simulated.measuring.rejections import Response, new_rejections, responses
+from harness.gating.simulated.measuring.responses import Response, responses
 from harness.gating.simulated.measuring.scenarios import Measurements
 from harness.gating.simulated.measuring.setups import CostSetup
 from harness.gating.versions.acceptance import Acceptance

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import UPGRADING, FailureCase
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import PAIR, RealRun, plain_run
 from harness.gating.real.failures.findings import finding_of, report_cases
+from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
 from harness.gating.simulated.upgrades.deployment import MIXED

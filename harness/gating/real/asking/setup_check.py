@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError
 from harness.gating.answers import Finding
-from harness.gating.real.bench import Bench
+from harness.gating.real.shared_state import Bench
 from harness.hunting.preparing.setup_mistakes import RESTART, START, Severity, examine
 from harness.planning.versions import is_stack
 from splitbrain_io.console import say

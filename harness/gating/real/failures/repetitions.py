@@ -29,7 +29,7 @@ from harness.gating.attribution import (
 from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
 from harness.gating.real.failures.rare_failures import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.planning.guest import attempt, with_timing
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import count

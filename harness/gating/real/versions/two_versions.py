@@ -15,7 +15,7 @@ from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
 from harness.gating.real.changed_lines.python_marks import Marks
 from harness.gating.real.changed_lines.source_lines import changed_lines, language_of
 from harness.gating.real.versions.stack_files import stack_files
-from harness.gating.real.versions.subject import Choices, Subject
+from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.used_files import UNIT_TEST, Evidence
 from harness.gating.versions.builds import (
     IMAGE_VARIABLE,

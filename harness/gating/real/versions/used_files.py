@@ -15,7 +15,7 @@ from pathlib import Path
 
 from harness.errors import UsageError
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.contents import (
+from harness.gating.real.versions.file_comparison import (
     DISTINCTIVE_BYTES,
     is_binary,
     is_executable,

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.defining.run_limits import Limits, SpentError, within
+from harness.campaigns.defining.campaign import Limits
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.gating.simulated.cause.hunks import Hunk, SplitChange
 from harness.planning.plan import make_plan

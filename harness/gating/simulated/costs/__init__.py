@@ -1,1 +1,1 @@
-"""Answers "Did it get slower?" by comparing the measurements of two versions (README.md)."""
+"""Answers "Did it get slower?" by running two versions in pairs and comparing their measurements (README.md)."""

@@ -14,16 +14,18 @@ from typing import Any, TypeVar
 from msgspec.inspect import DataclassType, Field, NamedTupleType, StructType, Type, TypedDictType, type_info
 from msgspec.structs import astuple, replace
 
-from harness.campaigns.defining.run_limits import Limits, SpentError, within
+from harness.campaigns.defining.campaign import Limits
 from harness.campaigns.executing.jobs import Batch, JobError, results
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.comparing import sequential
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.simulated.costs import cost_trials, resource_trials
-from harness.gating.simulated.costs.cost_trials import (
+from harness.gating.simulated.costs import paired_runs, resource_decision
+from harness.gating.simulated.costs.long_scenarios import long_setups, measure_pair
+from harness.gating.simulated.costs.paired_runs import (
     HEADINGS,
     STALLS,
     WORSE,
@@ -36,12 +38,12 @@ from harness.gating.simulated.costs.cost_trials import (
     Turn,
     with_floor,
 )
-from harness.gating.simulated.costs.resource_trials import LongTrial
+from harness.gating.simulated.costs.rejected_requests import new_rejections
+from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.slowdowns import slowdowns
+from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import stress_setups
-from harness.gating.simulated.costs.stress_trials import StressTrials
-from harness.gating.simulated.measuring.long_runs import long_setups, measure_pair
-from harness.gating.simulated.measuring.rejections import Response, new_rejections
+from harness.gating.simulated.measuring.responses import Response
 from harness.gating.simulated.measuring.scenarios import (
     NO_CATCH_UP,
     REPAIR_MESSAGES,
@@ -125,7 +127,7 @@ class _ShortTrial(CostTrial[Measurements]):
         pairs = [self.pairs[number] for number in sorted(self.pairs)]
         last = last or len(pairs) >= LOOKS[-1]
         is_identical = all(old.digest == new.digest for old, new in pairs)
-        series = cost_trials.series_of(pairs)
+        series = paired_runs.series_of(pairs)
         significance = sequential.level(SERIES_MAX * len(self.peers))
         compared = [(name, when) for name, when in series if name in METRICS]
         self._looks_worse = False
@@ -213,12 +215,12 @@ def answer(
         if trial.pairs and was_cut_short:
             trial.look(last=True)
     short_results = [result for trial in short for result in trial.results.values()]
-    long_results = resource_trials.worst(long).values()
-    ranking = cost_trials.ranked([*short_results, *long_results])
+    long_results = resource_decision.worst(long).values()
+    ranking = paired_runs.ranked([*short_results, *long_results])
 
-    warnings = [*resource_trials.possible_leaks(long, new), *unmeasured, *stress.errors()]
+    warnings = [*resource_decision.possible_leaks(long, new), *unmeasured, *stress.errors()]
     limitations = list(stress.weaknesses())
-    still_open = cost_trials.undecided([*short, *long], ranking)
+    still_open = paired_runs.undecided([*short, *long], ranking)
     if still_open:
         limitations.append(still_open)
     return Answer(
@@ -268,7 +270,7 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
             yield running.pop(job.name), pair
 
     with inquiry.pool() as pool:
-        cost_trials.run_pairs(trials, may_begin, execute, after_pair)
+        paired_runs.run_pairs(trials, may_begin, execute, after_pair)
 
 
 def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from harness.gating.answers import Answer, Finding, Inquiry, SourceRange
 from harness.gating.results.decision import ANNOTATIONS_MAX
-from harness.gating.simulated.coverage import timing, untested
-from harness.gating.simulated.coverage.cases import CoverageCase
+from harness.gating.simulated.coverage import timing_changes, untested
+from harness.gating.simulated.coverage.required_cases import CoverageCase
 from harness.gating.simulated.failures.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
@@ -43,7 +43,7 @@ def differing_runs(inquiry: Inquiry, hunter: ChangeHunter) -> int | None:
     differing = hunter.scheduler.differing
     if differing >= DIFFERING_MIN:
         return differing
-    retimed = timing.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
+    retimed = timing_changes.retimed_runs(hunter.scheduler.space, inquiry.base, inquiry.seed, DIFFERING_MIN)
     return max(differing, retimed)
 
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.defining.run_limits import Limits
+from harness.campaigns.defining.campaign import Limits
 from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.failures.known_failures import FIRST, of_systems, remember
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.results import caveats
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.workload_totals import overall
@@ -402,7 +402,7 @@ def warnings_of(runs: Sequence[Entry], tried: Tried | None) -> list[Limitation]:
     """Return the warnings of a hunt, except those on what was tolerated or untried, which a gate reports itself."""
     if tried is None:
         return []
-    warnings = having(caveats.limitations(runs, tried), Effect.WARNING)
+    warnings = having(campaign_limitations.limitations(runs, tried), Effect.WARNING)
     return [warning for warning in warnings if warning.kind not in (Kind.TOLERATED, Kind.UNTRIED)]
 
 
@@ -411,4 +411,4 @@ def tolerated_by(tried: Tried | None) -> list[str]:
     if tried is None:
         return []
     totals = overall(tried.by_workload)
-    return [tolerated.line for tolerated in caveats.tolerated(totals, is_hunt=True)]
+    return [tolerated.line for tolerated in campaign_limitations.tolerated(totals, is_hunt=True)]

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.result import Result
-from harness.campaigns.defining.run_limits import SpentError, within
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.errors import UsageError, one_line
 from harness.gating.attribution import ALONE, BASE, Experiment, FailureCase, ObservedRun, Round, RoundLimits

@@ -16,7 +16,7 @@ from harness.planning.plan import Plan
 from harness.planning.random_streams import Stream, mix
 from harness.planning.spec import MS, SECOND
 from harness.running import phases
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter, is_read
 from harness.running.verdict.online_checking import Until
 from harness.sim.cluster import SimCluster, link_maker
@@ -183,7 +183,7 @@ class LoadedCluster:
         await cluster.start_all()
         call = phases.setup_caller(planned, cluster, cluster)
         try:
-            await requests.set_up(
+            await phase_requests.set_up(
                 planned.workload, cluster, call, absent=set(cluster.nodes) - set(self.serving())
             )
         except UsageError as e:
@@ -290,8 +290,8 @@ class LoadedCluster:
     async def reads_agree(self) -> bool:
         """Return whether the workload's final reads give the same values at all nodes that serve reads."""
         self._done = []
-        await self._readers.run(requests.final(self.planned, self.cluster))
-        return requests.agree([done.op for done in self._done])
+        await self._readers.run(phase_requests.final(self.planned, self.cluster))
+        return phase_requests.agree([done.op for done in self._done])
 
     def _poll_ns(self, began: int) -> int:
         return max(POLL_NS, (self.cluster.now() - began) // POLL_SHARE)

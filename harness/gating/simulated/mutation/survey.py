@@ -18,7 +18,7 @@ from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
 from harness.gating.simulated.mutation.scheduling import MutantHunts
 from harness.gating.simulated.mutation.selection import Target, of_protocol
 from harness.hunting.preparing.preparation import prepare
-from harness.hunting.recipes.corpus import Corpus
+from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.simulating.execute_short_runs import ABORTED, batch
 from harness.planning.random_streams import Streams

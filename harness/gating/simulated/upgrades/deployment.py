@@ -19,11 +19,16 @@ from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import CHANGE, OLD_FAILURES, FailureCase, Origin
 from harness.gating.results.failed_runs import finding_of_run
-from harness.gating.simulated.definitions import place_of
+from harness.gating.simulated.class_source_lookup import place_of
 from harness.gating.simulated.upgrades import process_upgrades
 from harness.gating.simulated.upgrades.formats import FormatDifference, by_tag, differences
 from harness.gating.simulated.upgrades.process_upgrades import BEHAVIOR, Upgrade
-from harness.gating.simulated.upgrades.upgrade_runs import CHECKED_MIN, Simulation, simulate, upgrade_space
+from harness.gating.simulated.upgrades.simulated_upgrades import (
+    CHECKED_MIN,
+    Simulation,
+    simulate,
+    upgrade_space,
+)
 from harness.hunting.search_space.space import SearchSpace
 from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.live.processes.versions import is_built_in

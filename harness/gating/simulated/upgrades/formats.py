@@ -14,7 +14,7 @@ import msgspec
 from msgspec import inspect as types
 
 from harness.gating.answers import SourceRange
-from harness.gating.simulated.definitions import is_instantiated, place_of
+from harness.gating.simulated.class_source_lookup import is_instantiated, place_of
 from nodes.description import System
 
 Level = Literal["failure", "warning"]

@@ -37,7 +37,7 @@ from harness.gating.attribution import (
     Round,
     RoundLimits,
 )
-from harness.gating.simulated.upgrades.upgrade_runs import in_arm
+from harness.gating.simulated.upgrades.simulated_upgrades import in_arm
 from harness.hunting.recipes.simulated.short_runs import NODES_MAX, NODES_MIN
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.random_streams import Streams

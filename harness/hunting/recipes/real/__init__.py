@@ -1,1 +1,1 @@
-"""The recipes for runs on real clusters, in the order of table.py."""
+"""The recipes for runs on real clusters, in the order of recipe_time_shares.py."""

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.results.journal_entry import Entry
 from harness.hunting.recipes.long_runs import drawn
-from harness.hunting.recipes.real_state import PassRun
+from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.search_space.roles import Role, aimed_name, node_count, roles, roles_for
 from harness.hunting.search_space.space import AT_START, DRIFT, SearchSpace
 from harness.hunting.search_space.workload_ranking import telling

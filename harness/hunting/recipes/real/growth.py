@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from harness.hunting.recipes.real import first_pass
-from harness.hunting.recipes.real_state import PassRun
+from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.recipes.recipe import Draft
 from harness.planning.random_streams import Stream
 from harness.planning.run_options import VALUE_BYTES

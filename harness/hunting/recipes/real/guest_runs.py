@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.executing.cluster_concurrency import RECENT
 from harness.hunting.recipes.real import first_pass
-from harness.hunting.recipes.real_state import PassRun
+from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.recipes.recipe import Draft
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.random_streams import Stream

@@ -15,7 +15,7 @@ from harness.planning.plan import looked_up
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.running.faults.point_tally import PointTally, tally_file
+from harness.running.faults.crash_point_counts import PointTally, tally_file
 from nemeses import crash_points
 from nemeses.crash_points import PointPort
 from workloads import drivers

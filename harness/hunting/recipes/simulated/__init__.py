@@ -1,1 +1,1 @@
-"""The recipes for short simulated runs, in the order of table.py."""
+"""The recipes for short simulated runs, in the order of recipe_chances.py."""

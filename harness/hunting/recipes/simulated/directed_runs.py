@@ -1,8 +1,8 @@
 """Directs a hunt's short runs at a change to the protocol.
 
 A run can only show the harm of a change after the changed code has acted differently from the base version. So the
-hunt collects every run's features (run_features.py), keeps the runs that came nearest to that (corpus.py), and
-generates runs that go on from them, or that resemble them.
+hunt collects every run's features (run_features.py), keeps the runs that came nearest to that
+(rare_behaviours.py), and generates runs that go on from them, or that resemble them.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.hunting.recipes.corpus import Corpus, CorpusEntry, Feature, Kind
+from harness.hunting.recipes.rare_behaviours import Corpus, CorpusEntry, Feature, Kind
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe, generate
 from harness.hunting.recipes.simulated.stepped_runs import branched_run
 from harness.hunting.search_space.varied_settings import varied_settings

@@ -7,13 +7,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.simulated.costs import resource_trials
-from harness.gating.simulated.costs.cost_trials import ranked, undecided
-from harness.gating.simulated.costs.resource_trials import LongTrial
+from harness.gating.simulated.costs import long_scenarios, resource_decision
+from harness.gating.simulated.costs.leaks import Sizes
+from harness.gating.simulated.costs.long_scenarios import BOUNDED, GROWING, Usage, long_setups, measure_pair
+from harness.gating.simulated.costs.paired_runs import ranked, undecided
+from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.slowdowns import slowdowns
-from harness.gating.simulated.measuring import long_runs
-from harness.gating.simulated.measuring.leaks import Sizes
-from harness.gating.simulated.measuring.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
 from harness.gating.simulated.measuring.memory import Holder
 from harness.gating.simulated.measuring.setups import CostSetup, setups
 from harness.planning.spec import RunSpec
@@ -27,7 +26,7 @@ NEW_FIELD = FIELD, f"{FIELD}        self.recent = []\n"
 
 
 def ranking(trial):
-    return ranked(resource_trials.worst([trial]).values())
+    return ranked(resource_decision.worst([trial]).values())
 
 
 def after_join(statement):
@@ -62,7 +61,7 @@ def compare(tmp_path):
             trial.add(number, measure_pair(replace(setup.spec, seed=number + 1), scenario, base))
         assert trial.results
         assert not undecided([trial], ranking(trial))
-        results = resource_trials.worst([trial]).values()
+        results = resource_decision.worst([trial]).values()
         return {finding.key: finding for result in results for finding in slowdowns(ranked([result]))}
 
     return run
@@ -70,9 +69,9 @@ def compare(tmp_path):
 
 @pytest.fixture
 def brief(monkeypatch):
-    monkeypatch.setattr(long_runs, "FILL_WRITES", 100)
-    monkeypatch.setattr(long_runs, "ROUND_OPERATIONS", 8)
-    monkeypatch.setattr(long_runs, "EXTENSIONS", 4)
+    monkeypatch.setattr(long_scenarios, "FILL_WRITES", 100)
+    monkeypatch.setattr(long_scenarios, "ROUND_OPERATIONS", 8)
+    monkeypatch.setattr(long_scenarios, "EXTENSIONS", 4)
 
 
 @pytest.mark.nightly
@@ -109,7 +108,7 @@ def test_a_leak_beside_a_growing_attribute_gets_a_warning(limit, warnings):
     new = [one._replace(memory=one.memory + Counter({small: 16 * min(limit, one.operations)})) for one in old]
     trial = LongTrial(CostSetup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))), measure_pair, {})
     trial.add(0, (Usage(sizes=old), Usage(sizes=new)))
-    found = resource_trials.possible_leaks([trial], under_test(trial.setup.spec))
+    found = resource_decision.possible_leaks([trial], under_test(trial.setup.spec))
     assert [bool(one.places) for one in found] == [True] * warnings
 
 
@@ -131,7 +130,7 @@ def test_an_increase_must_recur_unless_the_steps_were_the_same(sizes, digest, to
     trial = LongTrial(CostSetup(GROWING, RunSpec()), measure_pair, tolerances)
     for number, size in enumerate(sizes):
         trial.add(number, (disk(1, 0), disk(size, digest)))
-    assert resource_trials.worst([trial])["disk_bytes"].outcome == outcome
+    assert resource_decision.worst([trial])["disk_bytes"].outcome == outcome
     assert bool(undecided([trial], ranking(trial))) == (trial.wanted > len(sizes)) == (outcome == "undecided")
 
 

@@ -4,11 +4,11 @@ from functools import partial
 
 import pytest
 
-from harness.gating.simulated.costs import resource_trials, stress_runs
-from harness.gating.simulated.costs.cost_trials import ranked
+from harness.gating.simulated.costs import resource_decision, stress_escalation
+from harness.gating.simulated.costs.paired_runs import ranked
 from harness.gating.simulated.costs.slowdowns import slowdowns
+from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import StressSetups
-from harness.gating.simulated.costs.stress_trials import StressTrials
 from harness.gating.simulated.coverage import untested
 from harness.gating.simulated.measuring.setups import CostSetup
 from harness.gating.simulated.measuring.stress_faults import CALM, LOSSY, MUTED
@@ -59,8 +59,8 @@ EXPIRE = "del self.waiting[number]"
 @pytest.fixture
 def stress(tmp_path, monkeypatch):
     """Return a function that changes how a request expires, and returns the trials of the scenarios."""
-    monkeypatch.setattr(stress_runs, "REQUESTS", (12, 48, 240))
-    monkeypatch.setattr(stress_runs, "ROUNDS", (4, 8, 16))
+    monkeypatch.setattr(stress_escalation, "REQUESTS", (12, 48, 240))
+    monkeypatch.setattr(stress_escalation, "ROUNDS", (4, 8, 16))
 
     def run(statement, usual, *further):
         texts = {"old": PROTOCOL, "new": PROTOCOL.replace(EXPIRE, statement)}
@@ -111,7 +111,7 @@ def stress(tmp_path, monkeypatch):
     ],
 )
 def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
-    worst = resource_trials.worst(stress(statement, scenario))
+    worst = resource_decision.worst(stress(statement, scenario))
     keys = [finding.key for result in worst.values() for finding in slowdowns(ranked([result]))]
     assert key in keys if is_found else not keys
 

@@ -4,7 +4,7 @@ import runpy
 
 import pytest
 
-from harness.gating.simulated.measuring.work import WorkCounter
+from harness.gating.simulated.measuring.work_counter import WorkCounter
 
 MODULE = '''
 """A docstring."""

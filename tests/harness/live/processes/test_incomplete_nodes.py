@@ -14,7 +14,7 @@ from harness.cli import _store
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.planning.spec import RunSpec
-from harness.running.clients import requests
+from harness.running.clients import phase_requests
 from harness.running.run import execute
 from tests.harness.live.clusters import Client, live, script, until
 from tests.workloads.drive import drive
@@ -135,7 +135,7 @@ def test_a_node_that_does_not_take_what_sets_it_up_is_named(
         return {}
 
     cluster: Any = Waiting()
-    setting_up = requests.set_up(registry.get("broadcast"), cluster, call)
+    setting_up = phase_requests.set_up(registry.get("broadcast"), cluster, call)
     if told is None:
         asyncio.run(setting_up)
         return
@@ -196,7 +196,7 @@ def test_final_reads_end_when_nobody_answers() -> None:
 
     final = registry.get("kafka").final
     assert final is not None
-    asked = drive(requests.IdleTimeout(10_000_000_000, 0, final({})), never, ops_max=1000)
+    asked = drive(phase_requests.IdleTimeout(10_000_000_000, 0, final({})), never, ops_max=1000)
     assert max(op.time for op in asked) <= 12_000_000_000
 
 
@@ -212,7 +212,7 @@ def test_final_reads_end_when_nobody_answers() -> None:
 )
 def test_reads_are_repeated_until_nodes_agree(answers: list[tuple[Any, Any, Any]], agreed: bool) -> None:
     read = [Op(-1, 0, 0, kind, "read", None, value, "n0", error) for kind, value, error in answers]
-    assert requests.agree(read) == agreed
+    assert phase_requests.agree(read) == agreed
 
 
 def test_a_crash_is_written_where_the_store_is(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,8 +11,8 @@ import pytest
 
 from checkers.history import Op
 from harness.errors import HarnessError
+from harness.running.recording.history_checksums import Ledger
 from harness.running.recording.history_recorder import Recorder
-from harness.running.recording.ledger import Ledger
 from tests.harness.running.fake import install
 from tests.harness.running.plants import Nth, Patch, run
 

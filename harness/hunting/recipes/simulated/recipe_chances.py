@@ -9,13 +9,13 @@ from __future__ import annotations
 from harness.hunting.recipes.recipe import Draft, Recipe
 from harness.hunting.recipes.simulated.dense_runs import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.recipes.simulated.directed_runs import focused_ppm, focused_run, run_with_setting
-from harness.hunting.recipes.simulated.loaded_runs import (
+from harness.hunting.recipes.simulated.request_burst_runs import (
     may_be_overloaded,
     overloaded_run,
 )
 from harness.hunting.recipes.simulated.short_runs import FRESH_RECIPES
+from harness.hunting.recipes.simulated.slow_link_runs import heavy_run, may_be_heavy
 from harness.hunting.recipes.simulated.stepped_runs import may_be_stepped, stepped_ppm, stepped_run
-from harness.hunting.recipes.simulated.strained_runs import heavy_run, may_be_heavy
 from harness.hunting.recipes.simulated.tampered_runs import tampered_run
 from harness.hunting.search_space.space import tampers
 from harness.planning.random_streams import Stream

@@ -1,4 +1,6 @@
-"""Keeps the runs that came near a change, by their *features*, and chooses one to go on from (directed_runs.py).
+"""Decides which behaviours near a change are rare, and chooses a run with one to go on from (directed_runs.py).
+
+Each such behaviour is a *feature*, and the *corpus* keeps a few runs for each.
 
 The rarest features get the most runs. These count too, so the choice soon moves on, often to a feature that one of
 them was the first to have. A long chain of coincidences is thus found link by link, as in greybox fuzzing.

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
-from harness.campaigns.defining.run_limits import SpentError
 from harness.campaigns.executing.jobs import Batch, JobError, results
+from harness.campaigns.executing.time_and_memory_limits import SpentError
 from harness.diagnosis.severity import signatures
 from harness.errors import HarnessError, one_line
 from harness.gating.answers import Inquiry

@@ -10,7 +10,10 @@ from dataclasses import dataclass, field
 
 from harness.comparing.metrics import METRICS
 from harness.gating.answers import Finding
-from harness.gating.simulated.costs.cost_trials import (
+from harness.gating.simulated.class_source_lookup import uses_of
+from harness.gating.simulated.costs.leaks import added_growth
+from harness.gating.simulated.costs.long_scenarios import BOUNDED, Pair, Usage
+from harness.gating.simulated.costs.paired_runs import (
     NOT_WORSE,
     OUTCOMES,
     UNDECIDED,
@@ -18,10 +21,7 @@ from harness.gating.simulated.costs.cost_trials import (
     CostTrial,
     Result,
 )
-from harness.gating.simulated.costs.resource_differences import MetricDifference, differences
-from harness.gating.simulated.definitions import uses_of
-from harness.gating.simulated.measuring.leaks import added_growth
-from harness.gating.simulated.measuring.long_runs import BOUNDED, Pair, Usage
+from harness.gating.simulated.costs.resource_metrics import MetricDifference, differences
 from harness.gating.simulated.measuring.scenarios import Key
 from harness.gating.simulated.measuring.stress_faults import ELECTIONS, MANY_MEMBERS
 from nodes.description import System

@@ -10,10 +10,10 @@ from functools import partial
 from msgspec.structs import replace
 
 from harness.comparing.metrics import TOLERANCE
-from harness.gating.simulated.costs.resource_differences import backlog_growth, leak
-from harness.gating.simulated.definitions import has_limit
-from harness.gating.simulated.measuring.leaks import Sizes, gaining
-from harness.gating.simulated.measuring.long_runs import LongRun, Pair, Usage
+from harness.gating.simulated.class_source_lookup import has_limit
+from harness.gating.simulated.costs.leaks import Sizes, gaining
+from harness.gating.simulated.costs.long_scenarios import LongRun, Pair, Usage
+from harness.gating.simulated.costs.resource_metrics import backlog_growth, leak
 from harness.gating.simulated.measuring.memory import OBJECT_BYTES, Holder
 from harness.gating.simulated.measuring.stress_faults import (
     BACKLOGS,
@@ -21,7 +21,7 @@ from harness.gating.simulated.measuring.stress_faults import (
     NEW_MEMBERS,
     STRESS_FAULTS,
 )
-from harness.gating.simulated.measuring.work import WorkCounter
+from harness.gating.simulated.measuring.work_counter import WorkCounter
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import probes

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError, one_line
 from harness.gating.real.asking import costs
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import RealRun
+from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.used_files import Evidence
 from harness.live.third_party.versions import Version
 from harness.planning.run_options import COUNT_SYNCS, TRACE_FILES

@@ -17,7 +17,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from harness.gating.simulated.measuring.memory import attributes, elements
-from harness.gating.simulated.measuring.meter import NAME, WorkMeter
+from harness.gating.simulated.measuring.work_prices import NAME, WorkMeter
 from harness.planning.version_loader import PROTOCOL_PACKAGES
 from harness.planning.versions import is_installed
 from splitbrain_loader.names import PACKAGES, ROOT

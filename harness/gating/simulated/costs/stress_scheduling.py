@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from harness.gating.answers import Finding
-from harness.gating.simulated.costs.cost_trials import WORSE
-from harness.gating.simulated.costs.resource_trials import LongTrial
-from harness.gating.simulated.costs.stress_runs import measure_stress
+from harness.gating.simulated.costs.paired_runs import WORSE
+from harness.gating.simulated.costs.resource_decision import LongTrial
+from harness.gating.simulated.costs.stress_escalation import measure_stress
 from harness.gating.simulated.costs.stress_setups import StressSetups
 from harness.gating.simulated.coverage import untested
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS

@@ -16,10 +16,10 @@ from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real import (
     bare_quorums,
     expiry_runs,
+    fault_pairs,
     first_pass,
     growth,
     guest_runs,
-    pairs,
     sweeps,
 )
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
@@ -201,7 +201,7 @@ def _random_run(draft: Draft, _: Stream) -> RunSpec:
 # The columns are: name, builder of a run, share of the time in ppm, condition, and the fields that it must set.
 _FIRST = (
     Recipe(load.LOAD, _load_run, _load_share_ppm, _may_load),
-    Recipe(pairs.RECIPE, pairs.paired_run, 300_000, _may_pair, pairs.SETS),
+    Recipe(fault_pairs.RECIPE, fault_pairs.paired_run, 300_000, _may_pair, fault_pairs.SETS),
     Recipe(first_pass.RECIPE, _first_pass_run, applies=_first_pass_is_waiting),
 )
 _LATER = (

@@ -1,4 +1,4 @@
-"""Limits the wall-clock time and memory of a simulated run, so that one run cannot stall a campaign.
+"""Aborts a simulated run that takes too much wall-clock time or memory, so that it cannot stall a campaign.
 
 Resource use depends on the machine, so a run that exceeds a limit gets the verdict "unknown". Message storms are
 stopped much earlier, and deterministically, by harness/sim/storm_limit.py.
@@ -13,20 +13,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import Annotated
 
-import msgspec
 import psutil
 
-Positive = Annotated[int, msgspec.Meta(gt=0)]
+from harness.campaigns.defining.campaign import Limits
+
 LOOK_S = 1.0
-
-
-class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Resource limits for one simulated run: wall-clock seconds, and growth of the process's memory in MB."""
-
-    real_s: Positive = 1800
-    memory_mb: Positive = 4096
 
 
 class SpentError(BaseException):

@@ -19,8 +19,8 @@ from harness.gating.real.asking.sync_counts import (
     missing_syncs,
     operations_of,
 )
-from harness.gating.real.bench import Bench
 from harness.gating.real.executing.runs import RealRun, plain_run
+from harness.gating.real.shared_state import Bench
 from harness.gating.versions.acceptance import OF_A_SYNC
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS, recovery_ms
 from harness.hunting.search_space.space import SearchSpace, runnable

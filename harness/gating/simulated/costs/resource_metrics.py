@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from harness.comparing.metrics import METRICS
 from harness.gating.answers import SourceRange
-from harness.gating.simulated.measuring.leaks import leaks
-from harness.gating.simulated.measuring.long_runs import (
+from harness.gating.simulated.costs.leaks import leaks
+from harness.gating.simulated.costs.long_scenarios import (
     ABSENCE,
     BOUNDED,
     FAILOVER,
@@ -23,7 +23,7 @@ from harness.gating.simulated.measuring.long_runs import (
     Usage,
 )
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS, MANY_MEMBERS, REPEATED
-from harness.gating.simulated.measuring.work import Work
+from harness.gating.simulated.measuring.work_counter import Work
 
 WITH_LIMITS = "with small limits"
 GROWTH_SHARE, EXACT_GROWTH_SHARE = 0.15, 0.03

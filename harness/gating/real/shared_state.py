@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from harness.gating.attribution import ALONE, FailureCase
 from harness.gating.real.executing.runs import RealRun, Runs
 from harness.gating.real.failures.repetitions import Attribution
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.hunting.preparing.preparation import Prepared
 from harness.planning.spec import RunSpec
 

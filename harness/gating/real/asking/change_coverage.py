@@ -10,7 +10,7 @@ from harness.gating.answers import Answer, Finding, SourceRange
 from harness.gating.output.summary import sentence
 from harness.gating.real.changed_lines.breakpoints import MeasuringObstacle, Observed
 from harness.gating.real.executing.runs import RealRun
-from harness.gating.real.versions.subject import Subject
+from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.real.versions.used_files import Evidence
 from harness.gating.simulated.coverage import untested
 from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having

@@ -15,7 +15,7 @@ from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_THE_GATE, RESOURCES, Metric
 from harness.comparing.sequential import LOOKS, Pair
 from harness.gating.answers import SourceRange
-from harness.gating.simulated.measuring.long_runs import Usage
+from harness.gating.simulated.costs.long_scenarios import Usage
 from harness.gating.simulated.measuring.scenarios import Key, Measurements
 from harness.gating.simulated.measuring.setups import CostSetup
 from harness.limitations import MORE_TIME, Kind, Limitation
