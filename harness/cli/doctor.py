@@ -151,7 +151,7 @@ def _check(
     create_root(store.root)
     directory = Store(store.root / DIRECTORY).new(spec.name, spec.seed)
     protocol_minutes = choices.minutes or PROTOCOL_MINUTES
-    minimum = MinimumWork(budget_s=60 * protocol_minutes) if spec.simulated else subject.floor
+    minimum = MinimumWork(budget_s=60 * protocol_minutes) if spec.simulated else subject.minimum_work
     has_versions = subject.base or subject.evidence  # a stack has no base if its images are the same
     separate = partial(versions.separate, subject, directory) if has_versions else None
     built = [Row("build", Status.OK, "both versions were built")] if build else []

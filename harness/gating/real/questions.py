@@ -126,7 +126,7 @@ class RealQuestions:
 
         if is_stack(subject.spec):  # A stack's budget begins only now that its images have been built.
             self._deadline = time.monotonic() + subject.seconds
-        runs.until = self._deadline + subject.floor.extra_s
+        runs.until = self._deadline + subject.minimum_work.extra_s
         return bench
 
     def _prepare_for_change(self) -> Prepared:

@@ -171,7 +171,7 @@ class RealHunt:
     @property
     def _latest_end(self) -> float:
         """The monotonic time beyond which the hunt is never extended."""
-        return self._bench.runs.until - ATTRIBUTION_SHARE * self._bench.subject.floor.extra_s
+        return self._bench.runs.until - ATTRIBUTION_SHARE * self._bench.subject.minimum_work.extra_s
 
     def _make_up_for_waiting(self, waited_s: float) -> None:
         """Extend the hunt after it was left without a cluster, so that it keeps its share of the budget."""
@@ -185,9 +185,9 @@ class RealHunt:
 
     def _extra_time_wanted_s(self) -> float:
         """Return all the extra time that the hunt may have if it lacks work that a pass needs, and otherwise zero."""
-        floor = self._bench.subject.floor
-        lacks_fault_types = floor.requires_fault_runs and bool(self._untried_fault_types())
-        lacks_valid_runs = self._valid_runs < max(1, floor.runs)
+        minimum_work = self._bench.subject.minimum_work
+        lacks_fault_types = minimum_work.requires_fault_runs and bool(self._untried_fault_types())
+        lacks_valid_runs = self._valid_runs < max(1, minimum_work.runs)
         lacks_tested_faults = self._runs_that_tested_faults < RUNS_MIN
         if not (lacks_fault_types or lacks_valid_runs or lacks_tested_faults):
             return 0.0
@@ -224,7 +224,7 @@ class RealHunt:
         for run in self.runs:
             if run.entry:
                 runs_by_type.update(_tried_types(run.entry))
-        runs_min = self._bench.subject.floor.fault_runs
+        runs_min = self._bench.subject.minimum_work.fault_runs
         return [name for name in self._fault_types() if runs_by_type[name] < runs_min]
 
     def answer(self) -> Answer:
@@ -242,7 +242,7 @@ class RealHunt:
             answer.limitations += self._first_doubt()
         elif not bench.has_failed:
             answer.limitations += self._first_doubt()
-            answer.limitations += self._below_floor()
+            answer.limitations += self._below_minimum_work()
             answer.limitations += warnings_of(state.runs, state.tried)
         answer.limitations += self._limitations
 
@@ -269,15 +269,21 @@ class RealHunt:
         """The seconds since the hunt began, without those in which it had no cluster."""
         return time.monotonic() - self._began - self._waited_s
 
-    def _below_floor(self) -> Iterator[Limitation]:
+    def _below_minimum_work(self) -> Iterator[Limitation]:
         """Yield a limitation for each part of the minimum work that the hunt has not done."""
-        floor = self._bench.subject.floor
+        minimum_work = self._bench.subject.minimum_work
         if untried := self._untried_fault_types():
             share_done = 1 - len(untried) / len(self._fault_types())
-            runs = f"fewer than {count(floor.fault_runs, 'run')}" if floor.fault_runs > 1 else "no run"
+            runs = (
+                f"fewer than {count(minimum_work.fault_runs, 'run')}"
+                if minimum_work.fault_runs > 1
+                else "no run"
+            )
             subject = f"{runs} tried {listing(untried)}"
-            yield floor.shortfall(subject, share_done, self._hunted_s, is_required=floor.requires_fault_runs)
-        yield from floor.lack_of_runs(self._valid_runs, self._hunted_s)
+            yield minimum_work.shortfall(
+                subject, share_done, self._hunted_s, is_required=minimum_work.requires_fault_runs
+            )
+        yield from minimum_work.lack_of_runs(self._valid_runs, self._hunted_s)
 
     def _first_doubt(self) -> list[Limitation]:
         """Return the first of the doubts, if there is any. One suffices to leave the answer open."""
@@ -299,7 +305,7 @@ class RealHunt:
         tested = self._runs_that_tested_faults
         if tested < RUNS_MIN:
             subject = f"{count(tested, 'run')} tested faults, and a pass needs {RUNS_MIN}"
-            yield self._bench.subject.floor.shortfall(subject, tested / RUNS_MIN, self._hunted_s)
+            yield self._bench.subject.minimum_work.shortfall(subject, tested / RUNS_MIN, self._hunted_s)
         if not self._valid_runs:
             yield Limitation(Kind.NO_VERDICT, "no run was valid in the search for failures")
 

@@ -306,7 +306,7 @@ class Attribution(Experiment):
     @property
     def _overdue_s(self) -> float:
         """The seconds since the budget ended and the extra time began. They are negative within the budget."""
-        budget_end = self._runs.until - self._subject.floor.extra_s
+        budget_end = self._runs.until - self._subject.minimum_work.extra_s
         return time.monotonic() - budget_end
 
     def _is_too_late(self, queued: QueuedRun, arms: Sequence[str], enough_rounds: int) -> bool:

@@ -68,7 +68,7 @@ class Subject:
     """With these orders, other machines can repeat the builds of the versions. A stack has none."""
 
     @property
-    def floor(self) -> MinimumWork:
+    def minimum_work(self) -> MinimumWork:
         """The budget, and the work that a pass needs."""
         default_minutes = STACK_MINUTES if is_stack(self.spec) else MINUTES
         minutes = self.choices.minutes or default_minutes
@@ -85,7 +85,7 @@ class Subject:
     @property
     def seconds(self) -> float:
         """The budget in seconds."""
-        return self.floor.budget_s
+        return self.minimum_work.budget_s
 
     def marked(self, run: RunSpec) -> RunSpec:
         """Return a run that shows which changed lines it executes."""

@@ -13,7 +13,7 @@ from harness.limitations import Effect, Limitation
 from harness.planning.spec import RunSpec
 
 
-def below_floor(choices: Choices) -> list[Limitation]:
+def below_minimum_work(choices: Choices) -> list[Limitation]:
     """Return the limitations of a hunt that made five valid runs in a minute, with kills but no pause."""
     hunt = SimpleNamespace(
         _bench=SimpleNamespace(subject=Subject(RunSpec(system="client.py"), "/", choices)),
@@ -22,7 +22,7 @@ def below_floor(choices: Choices) -> list[Limitation]:
         _valid_runs=5,
         _hunted_s=60.0,
     )
-    return list(RealHunt._below_floor(hunt))
+    return list(RealHunt._below_minimum_work(hunt))
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def below_floor(choices: Choices) -> list[Limitation]:
     ],
 )
 def test_only_a_default_yields_to_a_short_budget(choices, effects):
-    assert [one.effect for one in below_floor(choices)] == effects
+    assert [one.effect for one in below_minimum_work(choices)] == effects
 
 
 def test_the_advised_budget_is_a_value_that_the_flag_accepts():
