@@ -310,6 +310,7 @@ MOVED = {
     "harness.running.stack": "harness.running.drivers.stack",
     "harness.running.storm_results": "harness.running.verdict.storm_results",
     "harness.running.unused_versions": "harness.running.verdict.unused_versions",
+    "harness.running.unusual_data": "harness.planning.unusual_data",
     "harness.search": "harness.shrinking.search",
     "harness.shrinking.shrunk": "harness.storage.shrunk",
     "harness.sim.pace": "harness.sim.storm_limit",
