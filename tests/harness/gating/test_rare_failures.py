@@ -186,8 +186,8 @@ def test_another_failure_that_a_repetition_shows_is_examined_too():
     assert (attribution.origin(case), case.failure.sign) == ("new", LOST)
 
 
-def outage(line):
-    return {"anomalies": [OUTAGE], "repeated_lines": frozenset({line})}
+def outage(*lines):
+    return {"anomalies": [OUTAGE], "repeated_lines": frozenset(lines)}
 
 
 def test_an_old_outage_hides_no_new_one_with_another_log_line():
@@ -201,17 +201,35 @@ def test_an_old_outage_hides_no_new_one_with_another_log_line():
     assert list(map(attribution.origin, unfamiliar)) == ["new"]
 
 
-def test_a_reworded_log_line_makes_no_failure_new_and_is_searched_for_once():
+def test_a_reworded_log_line_makes_no_failure_new_and_gets_only_a_few_searches():
     lines = {BASE: "installing snapshot", CHANGE: "loading the image"}
     attribution, runs = attribution_of(
         lambda version, spec: outage(lines[version]) if has_long_pause(spec) else {}
     )
     attribution.saw_on_base(RealRun(SPEC, **outage(lines[BASE])))
-    for is_searched in (True, False):
+    for is_searched in (True, True, True, False):
         runs.ended.clear()
         cases = attribution.examine(RealRun(SPEC, **outage(lines[CHANGE])))
         assert answer_to(attribution, cases).verdict == "valid"
         assert any(name.startswith("search") for name, _ in runs.ended) == is_searched
+
+
+def test_an_old_outage_under_the_same_faults_does_not_end_the_search_for_a_new_one():
+    def script(version, spec):
+        if version == CHANGE and has_long_pause_alone(spec):
+            return outage("rejecting vote", "election timeout")
+        return outage("installing snapshot", "log not found") if spec.faults == FAULTS else {}
+
+    attribution, _ = attribution_of(script)
+    cases = attribution.examine(RealRun(SPEC, **outage("rejecting vote", "election timeout")))
+    assert list(map(attribution.origin, cases)) == ["new"]
+
+
+def test_an_outage_of_the_base_with_much_the_same_lines_ends_the_search():
+    old = ("installing snapshot", "log not found")
+    attribution, runs = attribution_of(lambda *_: outage(*old))
+    attribution.examine(RealRun(SPEC, **outage(*old, "no logs to truncate")))
+    assert sum(name.startswith("search") for name, _ in runs.ended) == 1
 
 
 def test_a_known_crash_is_not_searched_for_whatever_the_nodes_log():

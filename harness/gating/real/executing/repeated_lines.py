@@ -15,6 +15,16 @@ from harness.storage import logs
 
 TIMES_MIN = 3
 """A node keeps repeating a line if it logs it this often."""
+SHARED_MIN = 0.5
+"""Two outages are alike if at least this share of their lines occurs in both."""
+
+
+def are_alike(lines: frozenset[str], other_lines: frozenset[str]) -> bool:
+    """Return whether two outages probably have one cause.
+
+    No single line decides that, because routine lines, such as those about snapshots, come and go between runs.
+    """
+    return len(lines & other_lines) >= SHARED_MIN * len(lines | other_lines)
 
 
 def repeated_lines(directory: Path, results: Sequence[Result]) -> frozenset[str]:

@@ -26,6 +26,7 @@ from harness.gating.attribution import (
     RoundLimits,
     RoundTally,
 )
+from harness.gating.real.executing.repeated_lines import are_alike
 from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
 from harness.gating.real.failures.rare_failures import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
@@ -40,6 +41,8 @@ OLD_SHARE = 3
 """While the hunt goes on, an old failure gets one in so many of the clusters."""
 BASE_SHARE = 3
 """In the first turn of a search, the base gets one in so many of the clusters."""
+SEARCHES_MAX = 3
+"""Unfamiliar log lines lead to at most this many searches, because the change may only have reworded them."""
 CLEAR_EXCESS = 2
 """A comparison gets the whole machine once the change has failed this many times more than the base."""
 GRACE_S = 45.0
@@ -67,6 +70,8 @@ class Attribution(Experiment):
         self._queue = RepetitionQueue()
         self._old_lines: set[str] = set()
         """Nodes kept logging these lines in outages that the base has too."""
+        self._examined_outages: list[frozenset[str]] = []
+        """These are the repeated log lines of each run that has been examined."""
 
     def saw_on_base(self, run: ObservedRun) -> None:
         super().saw_on_base(run)
@@ -86,6 +91,7 @@ class Attribution(Experiment):
             self._queue.await_turn()
             queued.is_suspect = queued.urgency is not Urgency.OLD
             cases = self._compare_under_both_schedules(queued, arms, same)
+            self._count_examination(run.repeated_lines)
         for repetition in queued.failed_repetitions:
             if not _has_new(cases) and self._has_other_failure(repetition, run, arms):
                 cases += self.examine(repetition, arms)
@@ -93,6 +99,13 @@ class Attribution(Experiment):
             if case.is_new:
                 return [case]
         return cases
+
+    def _count_examination(self, lines: frozenset[str]) -> None:
+        """Count an outage's log lines as old once several outages like it have been examined."""
+        self._examined_outages.append(lines)
+        examinations = sum(are_alike(lines, other) for other in self._examined_outages)
+        if examinations >= SEARCHES_MAX:
+            self._old_lines |= lines
 
     def _compare_under_both_schedules(
         self, queued: QueuedRun, arms: Sequence[str], same: Round
@@ -235,12 +248,13 @@ class Attribution(Experiment):
     def _see_repetitions_on_base(self, failed_run: ObservedRun, base_runs: Sequence[ObservedRun]) -> None:
         """Remember the base's repetitions of a failed run.
 
-        If the base has the same failure under the same faults, the failed run's log lines count as old too, because
-        the change may only have reworded them.
+        If the base has the same failure under the same faults, and logs much the same, all of the failed run's lines
+        count as old. With other lines, the same faults may well cause two different outages.
         """
         for base_run in base_runs:
             self.saw_on_base(base_run)
-            if base_run.has(failed_run.worst_failure):
+            logs_alike = are_alike(base_run.repeated_lines, failed_run.repeated_lines)
+            if logs_alike and base_run.has(failed_run.worst_failure):
                 self._old_lines |= failed_run.repeated_lines
 
     def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
