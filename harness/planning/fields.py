@@ -12,16 +12,16 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error
-from harness.planning import functions, long_fault
+from harness.planning import functions, long_fault, versions
 from harness.planning.flags import FLAGS, HUNT_FLAGS, Argument, arguments, command_line
 from harness.planning.promises import default_workload, with_fitting_workload
 from harness.planning.random_settings import room_s
-from harness.planning.spec import RunSpec, known
+from harness.planning.spec import RunSpec
+from harness.planning.spec import known as spelling_candidates
 from harness.planning.stated_durations import schedule_s
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import lacks_upgrade, with_upgrade
-from harness.planning.versions import pinned
 from harness.systems.compose.project import is_compose
 from harness.user_input import decode
 from nemeses.schedule import MalformedScheduleError, with_plain_parameters
@@ -60,7 +60,7 @@ class EntryPoint(msgspec.Struct, frozen=True, kw_only=True):
     chooses_env: bool = True
     """A system that cannot be simulated runs as processes. Without this default, such a run is rejected."""
     fits_workload: bool = True
-    """A system that ``register`` does not fit gets a workload that does."""
+    """If the default workload, ``register``, does not fit the system, the run gets one that does."""
     fits_pace: bool = True
     """Drivers and Compose files get their own workload, pace and environment."""
     fits_long_fault: bool = True
@@ -113,7 +113,8 @@ def resolve_with_system(
 ) -> tuple[RunSpec, SystemUnderTest]:
     """Return the specification that ``resolve`` returns, together with the run's system."""
     spec = _decoded(fields, command)
-    spec = functions.with_compose_settings(pinned(spec))
+    spec = versions.pinned(spec)  # Git refs become commits.
+    spec = functions.with_compose_settings(spec)  # The file of the user's check functions may declare some.
     sut = under_test(spec)
     stated = set(fields)
     if entry.system_defaults:
@@ -124,10 +125,11 @@ def resolve_with_system(
     if entry.chooses_env and "env" not in stated and not sut.can_simulate:
         spec.env = "process"  # unless the system's ``run_defaults`` name another
     has_open_length = "time_limit" not in stated
-    if entry.fits_long_fault and has_open_length and spec.nemesis and long_fault.dispensable(sut):
+    if entry.fits_long_fault and has_open_length and spec.nemesis and long_fault.dispensable_nodes(sut):
+        # The system claims to serve without these nodes, so leave room for a long fault that tests the claim.
         spec.time_limit = long_fault.TIME_LIMIT_S
     spec = with_groups(spec, stated, sut)
-    # ``with_functions`` changes no field that counts as stated.
+    # ``with_functions`` adds user functions, and the defaults of ``fits_pace`` for all but the fixed fields.
     fixed_fields = stated if entry.fits_pace else RunSpec.__struct_fields__
     spec = functions.with_functions(spec, fixed_fields, sut)
     if entry.fits_workload:
@@ -137,7 +139,7 @@ def resolve_with_system(
     if entry.fits_schedule and has_open_length:
         spec.time_limit = max(spec.time_limit, schedule_s(spec.faults))
     if entry.adds_long_fault and "long_fault" not in stated:
-        spec.long_fault = long_fault.is_optional(spec)
+        spec.long_fault = long_fault.field_has_effect(spec)
     if entry.implies_upgrade:
         spec = with_upgrade(spec)
     return spec, sut
@@ -159,7 +161,7 @@ def fields_of(spec: RunSpec) -> dict[str, object]:
         needed.update(functions.DEFAULTS)
     if is_compose(spec.system):
         needed.add("interval")
-    if long_fault.is_optional(spec):
+    if long_fault.field_has_effect(spec):
         needed.add("long_fault")
     else:
         spec = replace(spec, long_fault=False)  # The setting has no effect on this run, so it is left out.
@@ -189,7 +191,8 @@ def command_of(spec: RunSpec, schedule: str | None = None) -> str:
 def _needs_exact(spec: RunSpec) -> bool:
     """Return whether ``splitbrain test`` may add something to ``fields_of(spec)``: a node setting, or an upgrade.
 
-    Only a built-in protocol of the working tree is known to have no other settings, without running a user's file.
+    The settings are the system's default ``config``. Reading that of a user's system, or of another version, would
+    run its code, so such a system is assumed to have some.
     """
     if lacks_upgrade(spec):
         return True
@@ -228,10 +231,10 @@ def _decoded(fields: Fields, command: str) -> RunSpec:
     fields = with_lists(fields)
     for name, value in fields.items():
         try:
-            decode({name: value}, RunSpec, "", known)
+            decode({name: value}, RunSpec, source="", fields=spelling_candidates)
         except UsageError as error:
             raise UsageError(_describe_bad_field(name, value, error, command)) from error
-    spec = decode(fields, RunSpec, command, known)
+    spec = decode(fields, RunSpec, source=command, fields=spelling_candidates)
     if "" in spec.nemesis:
         where = f"{command}: --nemesis" if command else "nemesis"
         raise UsageError(

@@ -72,7 +72,7 @@ class Remedy(msgspec.Struct, frozen=True):
         return f"let one of the `faults` last {self.seconds} s"
 
 
-def dispensable(sut: SystemUnderTest) -> list[str]:
+def dispensable_nodes(sut: SystemUnderTest) -> list[str]:
     """Return the nodes of groups without which some requests may have to be served."""
     if sut.is_application:
         return []
@@ -85,7 +85,7 @@ def dispensable(sut: SystemUnderTest) -> list[str]:
     ]
 
 
-def is_optional(spec: RunSpec) -> bool:
+def field_has_effect(spec: RunSpec) -> bool:
     """Return whether the field ``long_fault`` may have an effect. A system with groups always has its long fault."""
     return not spec.groups and _leaves_lengths_open(spec)
 
@@ -127,7 +127,7 @@ def remedy(subject: Subject) -> Remedy:
         return Remedy("faults", math.ceil(length_s))
     aims = [aim(name, subject.places) for name in spec.nemesis]
     if subject.sut.groups:
-        nodes = dispensable(subject.sut)
+        nodes = dispensable_nodes(subject.sut)
         can_plan = bool(_group_choices(subject, aims))
         name = f"kill:{nodes[0] if nodes else 'one'}"
     else:
@@ -187,7 +187,7 @@ def _variants(wanted: Aim, nodes: int) -> list[Shape]:
 
 
 def _group_choices(subject: Subject, aims: Sequence[Aim]) -> list[tuple[str, str]]:
-    nodes = dispensable(subject.sut)
+    nodes = dispensable_nodes(subject.sut)
     return [
         (one.family.name, node)
         for one in aims

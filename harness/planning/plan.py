@@ -77,7 +77,7 @@ BEFORE_LONG_FAULT_PERCENT = 90
 COMPARED_NODES_MIN = 2
 """Permanent faults leave this many nodes if they can, so that replicas can still be compared."""
 MORE_NODES = 4
-"""An error suggests a larger cluster if this many more nodes would tolerate a failure."""
+"""An error advises using more nodes if the cluster would tolerate a failure with this many more."""
 MS_PER_S = 1000
 
 
@@ -362,15 +362,15 @@ def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -
     given = spec.options.get("workload", {})
     if not isinstance(given, dict):
         return {}  # ``check_options`` reports the error
-    stated_s = sut.adapter.recovery_s if sut.adapter is not None else None
-    recovery_s = spec.recovery_s or stated_s or 0.0
+    adapter_recovery_s = sut.adapter.recovery_s if sut.adapter is not None else None
+    recovery_s = spec.recovery_s or adapter_recovery_s or 0.0
     defaults: dict[str, Any] = dict(outlasting(workload.options, recovery_s))
-    for request, options in workload.spare.items():
-        if spec.bin is None and request not in sut.requests:
-            defaults |= options
-    for requests, options in workload.extras.items():
-        if sut.requests.issuperset(requests):
-            defaults |= options
+    for optional_request, off_options in workload.spare.items():
+        if spec.bin is None and optional_request not in sut.requests:
+            defaults |= off_options
+    for extra_requests, on_options in workload.extras.items():
+        if sut.requests.issuperset(extra_requests):
+            defaults |= on_options
     return {**defaults, **given}
 
 
@@ -392,13 +392,16 @@ def _check_nemesis(planned: Plan) -> None:
 
 
 def check_supported(planned: Plan, place: str, family: Family, shape: Shape | None) -> None:
-    """Raise UsageError if the run cannot have a fault. The message lists the faults that it can have."""
+    """Raise UsageError if the run cannot have a fault. The message lists the faults that it can have.
+
+    ``place`` is the field that names the fault, such as ``faults[2]``. The message begins with it.
+    """
     if is_upgrade(family.name) and planned.spec.upgrade_from is None:
         raise UsageError(
             f"{place}: {family.name!r} needs the version to start on; set `upgrade_from` (--upgrade-from REF)"
         )
     if not family.uses and not family.interfaces(shape):
-        return  # such a plug-in does its own checking
+        return  # A plug-in that declares no interface does its own checking.
     support = planned.environment.support(planned)
     why = support.obstacle(planned, family, shape)
     if not why:
@@ -418,12 +421,13 @@ def check_supported(planned: Plan, place: str, family: Family, shape: Shape | No
     )
 
 
-def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
-    """Choose the run's fault families and generate their schedule. Raises ValueError for an impossible fault
-    variant.
+def _planned_faults(planned: Plan, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
+    """Choose the run's fault types and generate their schedule. Raises ValueError for an impossible variant.
+
+    Unless ``swarm`` is 0, the run keeps a random subset of at most that many types, besides upgrades and maintenance.
     """
-    spec, sut = subject.spec, subject.sut
-    places = subject.places
+    spec, sut = planned.spec, planned.sut
+    places = planned.places
     nemesis = [name for name in without_maintenance(spec.nemesis) if not is_upgrade(name)]
     maintenance = [name for name in spec.nemesis if is_maintenance(name)]
     upgrades = [name for name in spec.nemesis if is_upgrade(name)]
@@ -432,29 +436,32 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         shuffled = swarm_stream.shuffle(nemesis)
         kept = 1 + swarm_stream.below(swarm)
         nemesis = shuffled[:kept]
-    liars = spec.liars or max(1, sut.may_lie(spec.nodes))
+    liars = spec.liars or max(1, sut.may_lie(spec.nodes))  # Byzantine faults target this many nodes.
     limit_ms = int(spec.time_limit * MS_PER_S)
     if spec.heal == "quorum":
+        # The faults get only the first part of the main phase, so that the remaining quorum has a calm time to serve.
         limit_ms = limit_ms * FAULTY_PERCENT // 100
     wanted = [aim(name, places) for name in nemesis]
-    long = None
+    final_fault = None
     if sut.groups or spec.long_fault:
-        long = long_fault(subject, wanted, streams.stream("long-fault"))
-    if long is not None:
-        limit_ms = long.start_ms * BEFORE_LONG_FAULT_PERCENT // 100
+        final_fault = long_fault(planned, wanted, streams.stream("long-fault"))
+    if final_fault is not None:
+        limit_ms = final_fault.start_ms * BEFORE_LONG_FAULT_PERCENT // 100
 
-    schedule, is_complete = _random_schedule(subject, streams, nemesis, wanted, limit_ms, liars)
-    if not is_complete and long is not None and not sut.groups:
+    schedule, is_complete = _random_schedule(planned, streams, nemesis, wanted, limit_ms, liars)
+    if not is_complete and final_fault is not None and not sut.groups:
         # The long fault left too little time for the others, so begin again without it.
         without_long_fault = msgspec.structs.replace(spec, long_fault=False)
-        return _planned_faults(msgspec.structs.replace(subject, spec=without_long_fault), streams, swarm)
-    if long is not None:
-        schedule = Schedule(faults=after(schedule.faults, long))
+        return _planned_faults(msgspec.structs.replace(planned, spec=without_long_fault), streams, swarm)
+    if final_fault is not None:
+        schedule = Schedule(faults=after(schedule.faults, final_fault))
     if spec.heal == "quorum":
-        has_byzantine_fault = any(request.family.liars for request in wanted)
+        has_byzantine_fault = any(fault_aim.family.liars for fault_aim in wanted)
         byzantine_nodes = liars if has_byzantine_fault else 0
-        schedule = _merged(schedule, _permanent(subject, streams, byzantine_nodes, limit_ms, wanted))
-    added = maintenance_faults(subject, maintenance, limit_ms, streams) if maintenance else []
+        schedule = _merged(
+            schedule, _plan_permanent_faults(planned, streams, byzantine_nodes, limit_ms, wanted)
+        )
+    added = maintenance_faults(planned, maintenance, limit_ms, streams) if maintenance else []
     if upgrades:
         upgrade_aims = [aim(name, places) for name in upgrades]
         added += upgrade_faults(spec, upgrade_aims, limit_ms, streams, rolls_back=rolls_back(sut))
@@ -470,51 +477,52 @@ def _merged(schedule: Schedule, faults: Iterable[Fault]) -> Schedule:
 
 
 def _random_schedule(
-    subject: Plan, streams: Streams, nemesis: list[str], wanted: list[Aim], limit_ms: int, liars: int
+    planned: Plan, streams: Streams, nemesis: list[str], wanted: list[Aim], limit_ms: int, liars: int
 ) -> tuple[Schedule, bool]:
     """Generate a schedule of temporary faults. Also return whether it has each of the ``wanted`` faults.
 
     Faults of one type can crowd out all those of another, and the run's verdict would then be unknown for certain.
     So the schedule is generated again until it is complete. If none is, the first one is returned.
     """
-    spec, sut = subject.spec, subject.sut
-    places = subject.places
+    spec, sut = planned.spec, planned.sut
+    places = planned.places
+    # Unless an interval is stated, the system's recovery time sets the pace of the faults.
     scale_ms = None
     if spec.recovery_s and spec.interval is None:
         scale_ms = int(spec.recovery_s * MS_PER_S)
-    draw = partial(
+    generate = partial(
         plan,
         nemesis,
-        spec.member_names(),
-        limit_ms,
-        int((spec.interval or INTERVAL_S) * MS_PER_S),
-        streams.stream("schedule"),
+        nodes=spec.member_names(),
+        time_limit_ms=limit_ms,
+        interval_ms=int((spec.interval or INTERVAL_S) * MS_PER_S),
+        stream=streams.stream("schedule"),
         scale_ms=scale_ms,
         liars=liars,
-        led=subject.roles.leader is not None,
+        led=planned.roles.leader is not None,
         may_fail=sut.may_fail(spec.nodes) if sut.protocol or sut.groups else None,
-        tolerates=subject.sut.tolerates,
+        tolerates=planned.sut.tolerates,
         outlast=not spec.simulated,
         places=places,
-        aim_at_leader=subject.sut.has_leader,
+        aim_at_leader=planned.sut.has_leader,
         take_turns=sut.is_application,
     )
     incomplete = []
     for _ in range(1 + REDRAWS):
-        schedule = _tolerated(subject, wanted, draw())
-        if all(_is_scheduled(request, schedule) for request in wanted):
+        schedule = _with_limited_drift(planned, wanted, generate())
+        if all(_is_scheduled(fault_aim, schedule) for fault_aim in wanted):
             return schedule, True
         incomplete.append(schedule)
     return incomplete[0], False
 
 
-def _is_scheduled(request: Aim, schedule: Schedule) -> bool:
-    return any(request.covers(fault) for fault in schedule.faults)
+def _is_scheduled(fault_aim: Aim, schedule: Schedule) -> bool:
+    return any(fault_aim.covers(fault) for fault in schedule.faults)
 
 
-def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
+def _with_limited_drift(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
     """Limit clock drift to what the system declares. Raises ValueError if drift is asked for, but none is left."""
-    clocks = [request.shape for request in aims if request.family.name == "clock"]
+    clocks = [fault_aim.shape for fault_aim in aims if fault_aim.family.name == "clock"]
     if not clocks:
         return schedule
     tolerates_none = planned.sut.drift_ppm is not None and not planned.sut.drift_ppm(planned.config)
@@ -525,7 +533,9 @@ def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:
     return Schedule(faults=with_tolerated_drift(schedule.faults, planned.sut, planned.config))
 
 
-def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims: list[Aim]) -> list[Fault]:
+def _plan_permanent_faults(
+    planned: Plan, streams: Streams, liars: int, limit_ms: int, aims: list[Aim]
+) -> list[Fault]:
     """Plan the permanent faults of ``heal: quorum``. Byzantine nodes count among those that may fail."""
     spec = planned.spec
     stream = streams.stream("permanent")
@@ -569,7 +579,7 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims:
 
 def _expendable_nodes(planned: Plan, stream: Stream, aims: list[Aim]) -> list[str]:
     """Choose as many nodes of each group as may fail. If the run's faults name some of them, return only those."""
-    named = {node for request in aims for node in request.nodes}
+    named = {node for fault_aim in aims for node in fault_aim.nodes}
     chosen = []
     for group in planned.sut.groups:
         named_first = sorted(stream.shuffle(group.nodes), key=lambda node: node not in named)
@@ -593,20 +603,18 @@ def _check_faults(planned: Plan) -> None:
 
 
 def _check_checkers(planned: Plan) -> None:
-    """Raise UsageError for an unknown checker, or if ``spec.histories`` is set without a custom client to write the
-    history files that it names.
-    """
+    """Raise UsageError for an unknown checker, or if there is no client file to write ``spec.histories``."""
     spec = planned.spec
     if spec.histories and planned.adapter is None:
         raise UsageError(
             "histories: this setting needs a client file to write the histories; use --system ./FILE.py"
         )
-    places = {
+    checkers_by_place = {
         "workload: checkers": [name for name in planned.workload.checkers if not checkers.is_built_in(name)],
         "checkers": spec.checkers,
         **{f"histories.{name}": [checker] for name, checker in spec.histories.items()},
     }
-    for place, names in places.items():
+    for place, names in checkers_by_place.items():
         for name in names:
             with as_usage_error((LookupError, ValueError), f"{place}: "):
                 checkers.create(name)

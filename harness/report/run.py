@@ -19,15 +19,15 @@ from harness.diagnosis.operations import Operations, last_time
 from harness.diagnosis.run_summary import starvation
 from harness.errors import UsageError
 from harness.planning.fields import command_of
-from harness.planning.spec import RunSpec, known
+from harness.planning.spec import RunSpec
+from harness.planning.spec import known as spelling_candidates
 from harness.report import assets, render
 from harness.report.tested import tested
-from harness.storage import guest_file, run_reader
+from harness.storage import guest_file, run_reader, shrunk
 from harness.storage.gate_origin import change_of
 from harness.storage.provenance import CHECKER_OPTIONS, local_objects, recorded_system, recorded_test
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
-from harness.storage.shrunk import FOLDER
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, run_argument
 from harness.user_input import decode
 from nemeses.phrases import mapping
@@ -35,7 +35,7 @@ from nemeses.phrases import mapping
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
 """The name of a directory in the store begins with a time of this form, such as 20250131T120000Z."""
 COMMAND_MAX = 4_000
-"""A command that repeats the run is not shown if it is longer than this, as it is if it lists the operations."""
+"""A command that repeats the run is hidden if it has more characters, as one that lists the operations may."""
 LISTED_NODES_MAX = 8
 """A list of nodes names at most this many of them."""
 OPTIONS_MAX = 300
@@ -48,7 +48,7 @@ def run_report(folder_: Path) -> Path:
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
     redactor = Redactor([run.folder, Path(str(run.made_by.get("folder", "")))], public=run.nodes())
-    notes = [*_turning_point(run.folder), *run.notes]
+    notes = [*_turning_point_notes(run.folder), *run.notes]
     starved = starvation(run.summary, run.results)
     if starved:
         notes.insert(0, prose.sentence(starved))
@@ -58,7 +58,7 @@ def run_report(folder_: Path) -> Path:
         parents=_parents(run.folder),
         gate=_gate(run.folder),
         rows=_timeline_rows(run),
-        smallest_rows=_timeline_rows(run_reader.read(run.folder / FOLDER)) if case.smallest else {},
+        smallest_rows=_timeline_rows(run_reader.read(run.folder / shrunk.FOLDER)) if case.smallest else {},
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
@@ -66,8 +66,8 @@ def run_report(folder_: Path) -> Path:
         tested=tested(run, redactor),
         redactor=redactor,
         replay_command=_replay_command(run, run.folder) if run.traits.is_simulated else "",
-        smallest_page=f"{FOLDER}/report.html",
-        smallest_command=_replay_command(run, run.folder / FOLDER),
+        smallest_page=f"{shrunk.FOLDER}/report.html",
+        smallest_command=_replay_command(run, run.folder / shrunk.FOLDER),
     )
     return assets.write(folder_ / "report.html", render.draw(case, about))
 
@@ -79,6 +79,7 @@ def _timeline_rows(run: Run) -> dict[str, int]:
     processes = np.unique(history.process).tolist()
     numbered = {str(process): process % threads for process in processes if process >= 0}
     # The column stores a process that has a name as a negative number: -1 for the first name, -2 for the second.
+    # The first name is the nemesis, which gets no row.
     named = [str(history.names[-1 - process]) for process in processes if process < NEMESIS]
     return numbered | {name: threads + number for number, name in enumerate(named)}
 
@@ -86,7 +87,7 @@ def _timeline_rows(run: Run) -> dict[str, int]:
 def _parents(directory: Path) -> list[tuple[str, str]]:
     """Return the names and relative URLs of the reports of the run's campaign, and of the run it was shrunk from."""
     run = directory.resolve()
-    is_shrunk = run.name == FOLDER and (run.parent / RUN_FILE).is_file()
+    is_shrunk = run.name == shrunk.FOLDER and (run.parent / RUN_FILE).is_file()
     original = run.parent if is_shrunk else run
     campaign = original.parent.parent
     # A campaign that is still running has no campaign.json yet, but the name of its directory has a time stamp.
@@ -138,13 +139,13 @@ def _spec_of(run: Run) -> RunSpec | None:
         return None
     fields = {key: value for key, value in run.spec.items() if key != "made_by"}
     try:
-        return decode(fields, RunSpec, "", known)
+        return decode(fields, RunSpec, source="", fields=spelling_candidates)
     except UsageError:
         return None
 
 
 def _replay_command(run: Run, folder: Path) -> str:
-    """Return the command that repeats the run in ``folder``, which is ``run`` or its minimized one; "" if none can.
+    """Return the command that repeats the run in ``folder`` (``run`` or its minimized version), or "" if none can.
 
     ``replay`` cannot load objects that existed only in the process of the run, such as a test's local functions.
     The command for such a run repeats the pytest test that created them.
@@ -201,7 +202,10 @@ def _scheduled_kinds(faults: object) -> list[str]:
 
 
 def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Return the run's settings and statistics as (label, text) pairs for display."""
+    """Return the run's settings and statistics as (label, text) pairs for display.
+
+    ``means`` names the mechanism by which each type of network fault was injected.
+    """
     spec = run.spec
     nodes = prose.listing(run.nodes(), LISTED_NODES_MAX)
     nemesis = spec.get("nemesis") or _scheduled_kinds(spec.get("faults"))
@@ -253,7 +257,7 @@ def _link_faults(means: Mapping[str, str]) -> str:
 
 
 def _guest_facts(directory: Path) -> list[tuple[str, str]]:
-    """Return what a run in the deterministic guest depends on. A damaged record must not cost the report."""
+    """Return what a run in the deterministic guest depends on. A damaged record is left out of the report."""
     with suppress(UsageError):
         record = guest_file.read(directory)
         if record is not None:
@@ -263,13 +267,13 @@ def _guest_facts(directory: Path) -> list[tuple[str, str]]:
     return []
 
 
-def _turning_point(run_directory: Path) -> list[str]:
+def _turning_point_notes(run_directory: Path) -> list[str]:
     """Return a note on when the failure became inevitable, for the run and its minimized version, if that is known.
 
     It is known if the run was branched in the deterministic guest.
     """
     notes = []
-    for directory, opening in ((run_directory, ""), (run_directory / FOLDER, "In the smallest run: ")):
+    for directory, opening in ((run_directory, ""), (run_directory / shrunk.FOLDER, "In the smallest run: ")):
         with suppress(UsageError):
             record = guest_file.read(directory)
             if record is not None and record.branchings:

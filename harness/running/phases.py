@@ -98,7 +98,7 @@ class _Run:
         self._online_checks = online_checks
         self._triggers = triggers
         self._cluster = cluster
-        self._is_polled = "settle_s" not in planned.sut.stated
+        self._polls_for_agreement = "settle_s" not in planned.sut.stated
         """If the system does not state how long its nodes take to agree, they are polled until they do."""
         self._is_over = False
         self._attempts = Attempts(cluster)
@@ -119,6 +119,7 @@ class _Run:
             routing=self._routing,
             needs=needs,
         )
+        # A simulated fault can make a client send a request at a moment of the fault's choice.
         cluster.on_prompt(self._interpreter.prompt)
         self._interpreter.on_write = cluster.wrote
         self._driver_calls: DriverCalls | None = None
@@ -134,19 +135,19 @@ class _Run:
             planned.schedule,
             planned.families,
             runtime=cluster,
-            port=cluster,
-            recorder=ledger,
+            cluster=cluster,
+            ledger=ledger,
             streams=planned.streams,
             triggers=triggers,
-            watch=online_checks,
+            online_checks=online_checks,
             sweeping=Sweeping(PointTally(planned.points_file, spec.workload), reads, group_of),
             awaited=awaited,
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 
     @property
-    def _has_failed(self) -> bool:
-        """Whether a real-time run has a violation already, so that waiting to prove an outage would waste time."""
+    def _has_real_time_violation(self) -> bool:
+        """Whether a run on a real cluster has failed already. Waiting to prove an outage would then waste time."""
         return self._online_checks.over() and not self._planned.spec.simulated
 
     async def start(self, *, start_nodes: bool) -> bool:
@@ -156,7 +157,7 @@ class _Run:
         absent = await self._nemesis.prepare()
         if start_nodes:
             await cluster.start_all()
-        unserved = absent | (set(cluster.nodes) - set(planned.served))
+        without_clients = absent | (set(cluster.nodes) - set(planned.served))
         call = setup_caller(planned, cluster, self._attempts)
         try:
             await phase_requests.set_up(
@@ -165,15 +166,15 @@ class _Run:
                 call,
                 patience_s=set_up_s(planned),
                 size=planned.spec.nodes,
-                absent=unserved,
+                absent=without_clients,
                 follows_leader=planned.sut.is_probed,
             )
         except UsageError:
             if cluster.has_failed:
                 return False
             raise
-        if self._is_polled:
-            present = [node for node in planned.spec.member_names() if node not in unserved]
+        if self._polls_for_agreement:
+            present = [node for node in planned.spec.member_names() if node not in without_clients]
             await phase_requests.await_set_up(planned, cluster, call, present)
         return True
 
@@ -200,13 +201,13 @@ class _Run:
             main = self._driver_calls.continued(main)
         main = self._ending.limited(main)
         until_violation = Until(self._online_checks.over, main)
-        rest = cast("Until", await self._interpreter.run(until_violation))
+        remainder = cast("Until", await self._interpreter.run(until_violation))
         # From now on, a fault comes too late for any client to notice it. That is no mistake if the run lists its
         # operations with their times, or if it has no clients at all.
         if not self._planned.spec.operations and self._ledger.requests:
             self._nemesis.has_clients = False
         await cluster.receive(healed, None)
-        return rest.gen
+        return remainder.gen
 
     async def _inject_faults(self) -> None:
         """Run the fault schedule, and then wait until the main phase may end."""
@@ -237,7 +238,7 @@ class _Run:
             self._routing.end(gone)
         await cluster.tend()  # This makes the repairs that the system expects from its operator.
         is_generated = not (spec.operations or spec.drivers)
-        # These two wrappers have only cut the main phase off, so the workload's generator inside has more to send.
+        # ``TimeLimit`` and ``Until`` only cut the main phase off. The workload's generator in them has more to send.
         if isinstance(unsent, TimeLimit | Until) and is_generated and not gone:
             writes = Until(self._online_checks.over, unsent.gen)
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
@@ -245,9 +246,9 @@ class _Run:
         permanently_away = away(recorded_faults(self._ledger.faults))
         await _await_detection(planned, cluster, permanently_away)
         # A run with drivers need not wait here, because it repeats their final calls until the allowance is over.
-        if self._driver_calls is None and not self._has_failed:
+        if self._driver_calls is None and not self._has_real_time_violation:
             await self._ending.await_recovery(gone)
-        if self._is_polled and not spec.operations:
+        if self._polls_for_agreement and not spec.operations:
             await phase_requests.settle(
                 planned, cluster, self._interpreter, gone, self._ending.quiet_until_ns
             )
@@ -263,8 +264,8 @@ class _Run:
         if spec.operations or self._workload.final is not None:
             await self._interpreter.run(phase_requests.final(planned, cluster, gone))
         if not (spec.operations or spec.drivers):
-            unready = self._triggers.unready
-            if not self._has_failed:
+            unready = self._triggers.unready  # This set changes as nodes report their readiness.
+            if not self._has_real_time_violation:
                 await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
             quiet_until_ns = self._ending.quiet_until_ns
             await repeat_lagging_reads(
@@ -300,7 +301,7 @@ async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]
 
 def _pause_ns(planned: Plan, usual_ns: int) -> int:
     """Return how long a client pauses when it must wait. A short run scales that to the system's recovery time."""
-    scaled_ns = planned.spec.short_ns // SHORT_PAUSES
+    scaled_ns = planned.spec.short_ns // SHORT_PAUSES  # This is 0 unless the run is short.
     return scaled_ns if scaled_ns > 0 else usual_ns
 
 
@@ -312,7 +313,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
     replies_needed = system.answers(len(cluster.nodes))
     if bug is not None and bug.answers:  # The planted bug is that clients accept another number of replies.
         replies_needed = bug.answers
-    unusual_seed = UNUSUAL_DATA.of(planned.spec)
+    unusual_data_seed = UNUSUAL_DATA.of(planned.spec)
     return partial(
         Caller,
         nodes=planned.served if system.groups else cluster.nodes,
@@ -322,7 +323,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,
         translate=_translation(planned),
-        naming=partial(unusual_client, unusual_seed) if unusual_seed else None,
+        naming=partial(unusual_client, unusual_data_seed) if unusual_data_seed else None,
         sessionless=tuple(system.sessionless),
         pause_ns=_pause_ns(planned, usual_ns=PAUSE_NS),
     )
@@ -331,11 +332,12 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
 def _translation(planned: Plan) -> Translate | None:
     """Return the function that converts the workload's requests for the nodes, or None if none is needed."""
     spec = planned.spec
-    unusual_seed = UNUSUAL_DATA.of(spec)
+    unusual_data_seed = UNUSUAL_DATA.of(spec)
     value_bytes = VALUE_BYTES.of(spec)
-    if unusual_seed and spec.workload in READS:
+    supports_unusual_data = spec.workload in READS
+    if unusual_data_seed and supports_unusual_data:
         return UnusualData(
-            unusual_seed, spec.workload, planned.workload.requests, value_bytes, planned.sut.translate
+            unusual_data_seed, spec.workload, planned.workload.requests, value_bytes, planned.sut.translate
         )
     return with_large_values(planned.sut.translate, value_bytes, is_random=not spec.simulated)
 

@@ -17,13 +17,12 @@ from typing import Any
 
 import msgspec
 
-from checkers import undurable_reads
+from checkers import lost_disks, undurable_reads
 from checkers.byzantine import evidence
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.honest_trace import HonestTrace
 from checkers.liveness.storm import Storm
-from checkers.lost_disks import inputs
 from checkers.online import Online
 from checkers.record import Record
 from checkers.result import Result, Verdict, merge
@@ -176,11 +175,13 @@ class Recording:
         self._options = options_of(planned)
         history_path = None if folder is None else folder / "history.jsonl"
         self._recorder = Recorder(history_path, unbuffered=not spec.simulated)
+        # In a combination of workloads, some checkers are given only the ops that pass their filter.
+        op_filters = planned.workload.sees
         self._online_checks = OnlineChecks(
             self._recorder,
             _online_checkers_of(planned, self._options),
             threaded=not spec.simulated,
-            sees=planned.workload.sees,
+            sees=op_filters,
         )
         self._elections = Elections(planned.roles)
         self._event_counter = EventCounter()
@@ -196,13 +197,15 @@ class Recording:
         """If an error in user code ended the run early, this says so. Otherwise it is empty."""
 
     def make(self, on_progress: phases.OnProgress | None, *others: Observer) -> None:
-        """Execute the run and record its history and trace. ``others`` then see every trace event.
+        """Execute the run and record its history and trace. The observers ``others`` then get every trace event.
 
         An error in user code ends the run early, and is re-raised only if no operation has succeeded yet. Raises
         HarnessError if the recorded history fails a self-check.
         """
         planned = self._planned
-        ledger = Ledger(self._online_checks)
+        # Each op goes from the ledger, which takes its checksum, through the online checks to the recorder, which
+        # writes the history.
+        ledger = Ledger(sink=self._online_checks)
         triggers = Triggers(planned.roles)
         # A system with groups of nodes may declare which groups each request needs in order to be served.
         needs = RequestNeeds(planned.needs) if planned.sut.needs is not None else None
@@ -270,11 +273,14 @@ class Recording:
         planned = self._planned
         ops = self._recorder.ops
         whole_record = Record(ops, HonestTrace(self._trace), planned.spec.member_names(), self._options)
-        input_of = inputs(whole_record, planned.workload.sees)
+        # A checker's input may differ from the whole record: what a wiped disk lost is excused, and in a combination
+        # of workloads a checker may get only its own part.
+        input_of = lost_disks.inputs(whole_record, planned.workload.sees)
+        default_input = input_of("")  # Any name without a part of its own gives this input.
         run = CheckedRun(
             planned=planned,
             ops=ops,
-            record=input_of(""),  # No checker has this name, so no part of the history is filtered out.
+            record=default_input,
             input_of=input_of,
             checker_names=(
                 *planned.checkers,
@@ -296,6 +302,7 @@ class Recording:
         part_checkers = run.planned.workload.sees
         whole_checkers = [name for name in run.checker_names if name not in part_checkers]
         results = run_checkers(whole_checkers, run.record, self._monitors.all)
+        # The harness polls third-party nodes for their roles, so it can tell who led when a write was lost.
         if run.planned.sut.is_probed:
             results = leader_changes.annotate(results, self._recorder.ops, self._trace)
         raise_on(unseen(self._event_counter, self._trace, results, self._monitors.counted()))
@@ -369,7 +376,9 @@ def _online_checkers_of(planned: Plan, options: dict[str, Any]) -> list[Online]:
     names = planned.checkers
     if wipes_disk or not planned.spec.stop_on_violation:
         names = ()
-    if not undurable_reads.OPTION.value_in(options):
+    must_keep_what_was_read = undurable_reads.OPTION.value_in(options)
+    if not must_keep_what_was_read:
+        # What looks like a violation to these checkers may be explained by a later crash.
         names = tuple(name for name in names if not undurable_reads.applies_to(name))
     clock = None if planned.spec.simulated else time.perf_counter
     return online_checkers(names, options, clock)

@@ -96,7 +96,7 @@ def _code_and_text(error: dict[str, Any]) -> tuple[Any, str]:
 
 
 def _quoted_rejection(code: Any, text: str) -> str:
-    """Return how the text of a later timeout begins after this error. It is empty unless the node was unavailable."""
+    """Return a prefix that quotes an "unavailable" error in the text of a later timeout, or "" for other errors."""
     return f"{REJECTED_FIRST} ({code}: {text}), then " if code == UNAVAILABLE else ""
 
 
@@ -110,7 +110,7 @@ class ReplyQuorum:
     def __init__(self, needed: int, *, signed: bool = False) -> None:
         self._needed = needed
         self._signed = signed
-        self._texts: dict[str, bytes] = {}
+        self._replies: dict[str, bytes] = {}
         """This maps each node to its reply as JSON. Replies are compared as text, because 1 == True in Python."""
 
     def believe(self, node: str, body: dict[str, Any]) -> dict[str, Any] | None:
@@ -118,8 +118,8 @@ class ReplyQuorum:
         if body.get("type") == "error" and body.get("code") in NODE_LOCAL:
             return None
         text = canonical({**body, "signature": None} if self._signed else body)
-        self._texts[node] = text
-        identical = list(self._texts.values()).count(text)
+        self._replies[node] = text
+        identical = list(self._replies.values()).count(text)
         return body if identical >= self._needed else None
 
 
@@ -128,10 +128,12 @@ class Caller:
 
     ``answers`` is the number of identical replies required. It exceeds 1 for Byzantine systems, and each request
     then goes to all nodes. ``sign(client, msg_id, body)`` adds the client's signature. ``translate`` converts
-    requests for a system with a different protocol. ``naming`` gives a process another name and numbering.
+    requests for a system with a different protocol. ``naming`` gives a process another client name, and an
+    offset for its message ids.
 
     If the system deduplicates requests (``sessions``), an unanswered request is retried at the next node with the
-    same id until ``timeout_ns`` has passed. A failure is definite only if every attempt definitely failed.
+    same id until ``timeout_ns`` has passed. The request types in ``sessionless`` are never retried. A failure is
+    definite only if every attempt definitely failed.
     """
 
     def __init__(
@@ -179,6 +181,7 @@ class Caller:
             )
         self._msg_id = 0 if name is None else name.offset
         self.on_request: Callable[[Mapping[str, Any]], None] | None = None
+        """This is called with the body of each request, before it is translated."""
         self.answered_by: str | None = None
         """This node sent the last reply. It is None if a quorum of replies was required."""
 
@@ -203,7 +206,7 @@ class Caller:
         self._msg_id += 1
         msg_id = self._msg_id
         request = dict(body) if self._sign is None else self._sign(self._client, msg_id, dict(body))
-        believe = self._new_believe()
+        reply_filter = self._new_reply_filter()
         may_retry = self._sessions and body.get("type") not in self._sessionless
         attempt_ns = self._timeout_ns // ATTEMPTS_PER_TIMEOUT if may_retry else self._timeout_ns
         deadline_ns = runtime.now() + self._timeout_ns
@@ -222,7 +225,9 @@ class Caller:
             wait_ns = min(attempt_ns, deadline_ns - runtime.now())
             recipients = self._nodes if asks_all_nodes else (self._nodes[node_index],)
             try:
-                reply = await runtime.ask_all(self._client, recipients, request, msg_id, wait_ns, believe)
+                reply = await runtime.ask_all(
+                    self._client, recipients, request, msg_id, wait_ns, reply_filter
+                )
             except CallTimeoutError:
                 may_have_effect = True
                 may_reply_late = not asks_all_nodes
@@ -264,7 +269,7 @@ class Caller:
             pause_ns = min(2 * pause_ns, PAUSE_GROWTH_MAX * self._pause_ns)
             node_index = (node_index + 1) % len(self._nodes)
 
-    def _new_believe(self) -> Believe:
+    def _new_reply_filter(self) -> Believe:
         """Return the function that decides which reply to a new request is accepted."""
         if self._replies_needed > 1:
             return ReplyQuorum(self._replies_needed, signed=self._signs_replies).believe

@@ -26,7 +26,7 @@ TXN = "txn"
 BUILT_IN = "workloads."
 """The modules of the built-in workloads begin with this. Their clients await nothing but their own requests."""
 PROMPT_DRAWS = 8
-"""``prompt`` takes at most this many operations from the generator in search of one of the wanted kind."""
+"""``Interpreter.prompt`` takes at most this many operations from the generator to find one of the wanted kind."""
 REUSED_THREADS = 2
 """With its own random stream, ``prompt`` chooses among only this many of a node's free threads."""
 
@@ -66,8 +66,8 @@ class Interpreter:
         self._processes = {thread: thread for thread in self._threads}
         self._callers: dict[int, Caller] = {}
         self._clients: dict[int, Client] = {}
-        self._is_plain = False
-        """If the clients are known to await only their requests, the runtime can run them without asyncio's tasks."""
+        self._has_built_in_clients = False
+        """Built-in clients await only their requests, so ``spawn_plain`` can run them without asyncio's tasks."""
         self._stream = stream
         self._invoked = 0
         self._invoked_before = 0
@@ -106,14 +106,14 @@ class Interpreter:
                 elif op.time > now:
                     deadline = op.time
                 else:
-                    invocation = self._begin(op, now, may_start=True)
+                    invocation = self._begin(op, now, may_run_at_once=True)
                     generator = advanced.update(context, invocation)
                     continue
             self._generator = generator
             completed = await runtime.receive(self._completions, deadline)
             generator = self._generator  # ``prompt`` may have advanced it meanwhile.
             self._generator = None
-            if completed is not None:
+            if completed is not None:  # It is None at the deadline, and after ``wake``.
                 thread, completion = completed
                 if thread not in self._free:
                     insort(self._free, thread)
@@ -147,9 +147,10 @@ class Interpreter:
             op, advanced = emission
             if op is PENDING or op.type != "invoke":
                 break
+            # If the workload has no reads, any operation will do.
             may_have_reads = bool(self._workload.reads) or op.f == TXN
             if not may_have_reads or is_read(op, self._workload) == read:
-                invocation = self._begin(op, now, may_start=False)
+                invocation = self._begin(op, now, may_run_at_once=False)
                 self._generator = advanced.update(context, invocation)
                 self.wake()
                 return True
@@ -169,9 +170,9 @@ class Interpreter:
             now, self._threads, tuple(self._free), self._processes, self._stream, self._invoked_before
         )
 
-    def _begin(self, op: Op, now: int, *, may_start: bool) -> Op:
+    def _begin(self, op: Op, now: int, *, may_run_at_once: bool) -> Op:
         """Record an invocation and start executing it. An ``info`` op is only an annotation: it is recorded, not
-        executed. With ``may_start``, the execution may begin, and even end, within this call.
+        executed. With ``may_run_at_once``, the execution may begin, and even end, within this call.
         """
         op.time = now
         if op.type == "info":
@@ -184,7 +185,8 @@ class Interpreter:
         if not op.node and self._nodes:  # A run with drivers has no nodes here, as drivers choose their own.
             op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
-        spawn = self._runtime.spawn_plain if may_start and self._is_plain else self._runtime.spawn
+        needs_no_task = may_run_at_once and self._has_built_in_clients
+        spawn = self._runtime.spawn_plain if needs_no_task else self._runtime.spawn
         spawn(self._perform(op, thread))
         return op
 
@@ -194,13 +196,13 @@ class Interpreter:
         if thread not in self._clients:
             client = self._workload.client()
             self._clients[thread] = client
-            self._is_plain = type(client).__module__.startswith(BUILT_IN)
+            self._has_built_in_clients = type(client).__module__.startswith(BUILT_IN)
         if op.process not in self._callers:
             previous_process = op.process - len(self._threads)
             self._callers.pop(previous_process, None)
             self._callers[op.process] = self._caller_of(op.process)
         has_no_effect = op.f in self._workload.reads
-        # This completion is used if the request raises an error. Its index and time are set when it is recorded.
+        # This completion is used if the request raises an error. Its index (-1) and time (0) are set later.
         completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
         caller = self._callers[op.process]
         if self._needs is not None:

@@ -28,7 +28,7 @@ from harness.planning.timeouts import SET_UP_S, agree_s, agreement_waits, final_
 from harness.running.clients.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
-from workloads.crowded_keys import anticipating
+from workloads import crowded_keys
 from workloads.generators import PENDING, Context, Emission, Gen, map_ops, on_threads, script, stagger
 from workloads.generators.base import mark
 from workloads.generators.bursts import bursts
@@ -72,7 +72,8 @@ class Paced(msgspec.Struct, frozen=True):
 
     It is cheaper, because it asks ``gen`` only when an operation is due, and not again after each event. Until then
     it returns a placeholder with a future time, which the interpreter waits for and discards. So the generators
-    around it must not inspect operations, and ``Interpreter.prompt`` gets none from it.
+    around it must not inspect operations. It does not suit simulated runs, whose faults may ask for an operation
+    before it is due.
     """
 
     gap_ns: int
@@ -135,7 +136,8 @@ async def set_up(
         deadline = cluster.now() + int(patience_s * SECOND)
         others = [other for other in nodes if other != node]
         while (error := await _error_of(call, node, body)) is not None:
-            responder = getattr(call, "answered_by", None) or node  # a retry goes to another node
+            # If ``call`` is a ``Caller``, it may have retried the request at another node on its own.
+            responder = getattr(call, "answered_by", None) or node
             is_late = cluster.now() >= deadline
             is_refusal = isinstance(error, CallError) and error.code == UNAVAILABLE
             may_ask_others = is_refusal and (follows_leader or is_late)
@@ -146,8 +148,8 @@ async def set_up(
                 request = f"`{body['type']}` in the setup of {workload.name}"
                 if isinstance(error, CallError):
                     raise UsageError(one_line(_describe_rejection(responder, request, error, follows_leader)))
-                words = cluster.last_words(node)
-                log = f"; its log ends with: {words}" if words else ""
+                last_line = cluster.last_words(node)
+                log = f"; its log ends with: {last_line}" if last_line else ""
                 raise UsageError(
                     one_line(f"{node} did not respond to {request} within {patience_s:g} s{log}")
                 )
@@ -169,11 +171,13 @@ async def _is_served_by_any(call: Call, nodes: Sequence[str], body: dict[str, An
     return False
 
 
-def _describe_rejection(node: str, request: str, error: CallError, has_client_file: bool) -> str:
+def _describe_rejection(node: str, request: str, error: CallError, follows_leader: bool) -> str:
+    """Return the message for a setup request that ended in ``error``."""
     if error.code in (UNANSWERED, UNSERVED):
+        # The request timed out or reached no server, so there is no response of the node to quote.
         return f"{error.text} (after the run's initial request, {request})"
     text = f"{node} responded to {request} with error {error}"
-    if error.code == CRASH and has_client_file:
+    if error.code == CRASH and follows_leader:
         return f'{text}; if that is a follower\'s refusal, raise RefusedError(11, "not the leader") for it'
     return text
 
@@ -200,7 +204,7 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
 
 
 def agree_by(subject: Subject, runtime: Runtime, quiet_until_ns: int = 0) -> int:
-    """Return when replicas must agree. Their time counts from the end of the whole quiet period at the earliest."""
+    """Return the deadline for replicas to agree: ``agree_s`` after now or ``quiet_until_ns``, whichever is later."""
     return max(runtime.now(), quiet_until_ns) + int(agree_s(subject) * SECOND)
 
 
@@ -232,7 +236,8 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     burst = BURST.of(spec)
     gen = subject.workload.generator(subject.workload_options)
     if not spec.simulated:
-        gen = anticipating(gen)
+        # On real nodes, writes may queue up at a key. A compare-and-set must then expect the queued value to succeed.
+        gen = crowded_keys.anticipating(gen)
     if burst > 1:
         return bursts(burst, burst * gap_ns, gen)
     if spec.simulated or spec.drivers:
@@ -262,13 +267,16 @@ def _on_final_clients(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
     if not remaining:
         return gen
     spec = subject.spec
-    if spec.short_ns:
-        asks_all_nodes = subject.sut.answers(spec.nodes) > 1
+    is_short_run = bool(spec.short_ns)
+    if is_short_run:
+        matching_replies_needed = subject.sut.answers(spec.nodes)
+        asks_all_nodes = matching_replies_needed > 1  # A client that needs several replies asks every node.
         threads_max = FINAL_CLIENTS_OF_QUORUM_READS if asks_all_nodes else len(remaining)
     else:
         threads_max = spec.clients() if spec.simulated else FINAL_CLIENTS_PER_NODE * len(remaining)
         if not away and threads_max >= spec.clients():
             return gen
+    # Client threads are assigned to the nodes in turn.
     usable = [thread for thread in range(spec.clients()) if nodes[thread % len(nodes)] not in away]
     threads = frozenset(usable[:threads_max])
     if threads:

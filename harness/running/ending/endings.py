@@ -38,7 +38,7 @@ class Ending:
         self._cluster = cluster
         self._ledger = ledger
         self.quiet_until_ns = 0
-        """The whole quiet period is over at this time, even if the run does not wait that long."""
+        """The quiet period is planned to end at this time. A system that has recovered may go on earlier."""
 
     def limited(self, main: Gen) -> Gen:
         """Return the operations of ``main`` up to the end of the main phase."""
@@ -52,7 +52,7 @@ class Ending:
         return away(recorded_faults(self._ledger.faults))
 
     async def rest(self) -> None:
-        """Wait for the quiet period to pass. A recovered third-party system waits only for ``spec.quiet``."""
+        """Wait out the quiet period. It ends after ``spec.quiet`` if a third-party system has recovered by then."""
         planned, cluster = self._planned, self._cluster
         self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
         is_generated = not (planned.spec.operations or planned.spec.drivers)
@@ -105,9 +105,8 @@ class ShortEnding(Ending):
 
     def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> None:
         super().__init__(planned, cluster, ledger)
-        self._simulated_cluster = cast(
-            "ClusterWithPositions", cluster
-        )  # ``short_ns`` is 0 in any other environment
+        # Only simulated runs can be short.
+        self._simulated_cluster = cast("ClusterWithPositions", cluster)
         self._early_end = None if planned.spec.operations else EarlyEnd(reads)
 
     def limited(self, main: Gen) -> Gen:
@@ -149,8 +148,8 @@ def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
     if not any(fault.waits_for_service for fault in planned.schedule.faults):
         return None
     if any(fault.after_write or fault.until_write for fault in planned.schedule.faults):
-        # These faults wait while another is active, whose heal would end the outage. Nodes that report that they
-        # are not ready get three allowances, so the usual two would prove nothing.
+        # These faults wait while another is active, so the wait must prove the outage before that one is healed. The
+        # usual patience of two allowances is too short, because the checkers give an unready node three.
         return AwaitedWrite(reads, 2 * write_patience_ns(planned))
     return AwaitedWrite(reads, write_patience_ns(planned))
 
@@ -173,11 +172,11 @@ def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[
 def remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
     """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
     faults = recorded_faults(ledger.faults)
-    steps: list[str] = []
+    membership_steps: list[str] = []
     for fault in faults:
         if fault.family == "membership":
-            steps += fault.evidence.get("changes", ())
-            steps += fault.evidence.get("undone", ())
-    members = cluster.members if UNFINISHED.isdisjoint(steps) else cluster.nodes
+            membership_steps += fault.evidence.get("changes", ())
+            membership_steps += fault.evidence.get("undone", ())
+    members = cluster.members if UNFINISHED.isdisjoint(membership_steps) else cluster.nodes
     gone = away(faults)
     return [node for node in members if node not in gone]

@@ -6,15 +6,13 @@ requests have failed and were not served again after the last fault, or the fina
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from itertools import takewhile
+from collections.abc import Collection, Sequence
 
 import msgspec
 
 from checkers import registry as checkers
 from checkers.history import NEMESIS, Op
-from checkers.liveness.outages import OVERDUE_MIN
-from checkers.liveness.quorums import CONTESTED, STEPS
+from checkers.liveness import outages, quorums
 from checkers.liveness.service import Failure, Streak, is_served
 from checkers.liveness.streaks import Streaks
 from checkers.record import Record
@@ -30,6 +28,13 @@ from harness.running.recording.history_checksums import Ledger
 from harness.runtime import Runtime
 from workloads.generators import Context, Emission, Gen, script, time_limit
 from workloads.invocation import Invocation
+
+ROUNDS_PER_ALLOWANCE = quorums.STEPS
+"""Failed reads are repeated this often within one allowance, which is the resolution of the liveness checkers."""
+OVERDUE_ROUNDS = outages.OVERDUE_MIN
+"""Reads that fail in this many rounds after the allowance has passed prove an outage."""
+UNREADY_ALLOWANCES = quorums.CONTESTED
+"""A node that is not ready gets this many allowances, as it does from the checker ``catch-up``."""
 
 
 class _UntilWritten(msgspec.Struct, frozen=True):
@@ -68,18 +73,27 @@ async def retry_writes(
     reads = planned.workload.reads
     if any(is_written(op, reads) for op in ledger.since_last_fault):
         return
-    since_written = takewhile(lambda op: not is_written(op, reads), reversed(ledger.ops))
-    if all(op.process == NEMESIS or op.type == "invoke" or is_served(op) for op in since_written):
+    if not _has_failure_since_last_write(ledger.ops, reads):
         return
     due_ns = ledger.last_fault_ns + write_patience_ns(planned)
     if runtime.now() < due_ns:
         await interpreter.run(time_limit(due_ns - runtime.now(), _UntilWritten(reads, main)))
 
 
+def _has_failure_since_last_write(ops: Sequence[Op], reads: frozenset[str]) -> bool:
+    for op in reversed(ops):
+        if is_written(op, reads):
+            return False
+        is_completion = op.process != NEMESIS and op.type != "invoke"
+        if is_completion and not is_served(op):
+            return True
+    return False
+
+
 async def await_allowance(planned: Plan, runtime: Runtime, ledger: Ledger, gone: Collection[str]) -> None:
     """Delay the final requests until the allowance has passed, if the main phase ended in failures."""
     due_ns = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
-    if runtime.now() < due_ns and _unserved(planned, ledger, gone, narrow=False):
+    if runtime.now() < due_ns and _unserved(planned, ledger, gone, with_keys_at_one_node=False):
         await runtime.sleep_until(due_ns)
 
 
@@ -93,28 +107,28 @@ async def repeat_failed_reads(
 ) -> None:
     """Repeat the final reads that failed until they are served, or have failed for long enough for a verdict.
 
-    ``unready`` holds the nodes that are not ready at present. They get as long as ``catch-up`` gives them.
+    ``unready`` is a live set of the nodes that are not ready: the caller updates it while this function waits.
     """
     allowance_ns = int(allowance_s(planned) * SECOND)
     began_ns = runtime.now()
-    final_phase_index = ledger.faults[
-        -1
-    ].index  # The last op of the nemesis marks the start of the final phase.
+    # The last op of the nemesis marks the start of the final phase.
+    final_phase_index = ledger.faults[-1].index
     clients = planned.spec.clients()
     allowance_began_ns = began_ns
+    last_allowance_begins_ns = began_ns + (UNREADY_ALLOWANCES - 1) * allowance_ns
     overdue_rounds = 0
-    while overdue_rounds < OVERDUE_MIN:
+    while overdue_rounds < OVERDUE_ROUNDS:
         reads = [
             op
-            for op in _unserved(planned, ledger, gone, narrow=True)
+            for op in _unserved(planned, ledger, gone, with_keys_at_one_node=True)
             if op.index > final_phase_index and op.f in planned.workload.reads
         ]
         if not reads:
             return
-        await runtime.sleep_until(runtime.now() + allowance_ns // STEPS)
-        # While a node is not ready, the allowance starts anew, for up to ``CONTESTED`` allowances in all.
+        await runtime.sleep_until(runtime.now() + allowance_ns // ROUNDS_PER_ALLOWANCE)
+        # While a node is not ready, the allowance starts anew.
         if any(node not in gone for node in unready):
-            allowance_began_ns = min(runtime.now(), began_ns + (CONTESTED - 1) * allowance_ns)
+            allowance_began_ns = min(runtime.now(), last_allowance_begins_ns)
         if runtime.now() > allowance_began_ns + allowance_ns:
             overdue_rounds += 1
         repeated = (
@@ -159,10 +173,13 @@ def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
     return bool(result.anomalies) and all(may_heal)
 
 
-def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:
+def _unserved(
+    planned: Plan, ledger: Ledger, gone: Collection[str], *, with_keys_at_one_node: bool
+) -> list[Op]:
     """Return an invocation for each node and key whose requests have been failing since they were last served.
 
-    With ``narrow``, a key that fails at only one node counts too. Failures of whole nodes come before those of keys.
+    A key that fails at only one node counts only ``with_keys_at_one_node``. Failures of whole nodes come before
+    those of keys.
     """
     ops = ledger.since_last_fault
     if all(op.type == "invoke" or is_served(op) for op in ops):
@@ -183,16 +200,21 @@ def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: b
         else:
             streaks.failed(invoke, op)
             failed_invocations[invoke.index] = invoke
-    return [failed_invocations[index] for index in _latest_failures(streaks, narrow=narrow)]
+    return [
+        failed_invocations[index]
+        for index in _latest_failures(streaks, with_keys_at_one_node=with_keys_at_one_node)
+    ]
 
 
-def _latest_failures(streaks: Streaks, *, narrow: bool) -> list[int]:
+def _latest_failures(streaks: Streaks, *, with_keys_at_one_node: bool) -> list[int]:
     """Return the index of the last failed invocation for each kind of request, node and key that is still failing."""
     of_nodes: dict[tuple[str, str], int] = {}
     of_keys: dict[tuple[str, str, object], int] = {}
     for streak in streaks.all():
+        # A narrow streak follows one operation, a key within transactions, or one key at one node. Only the last of
+        # these can count here.
         is_one_key_at_one_node = streak.node is not None and streak.key is not None
-        is_wanted = not streak.is_narrow or (narrow and is_one_key_at_one_node)
+        is_wanted = not streak.is_narrow or (with_keys_at_one_node and is_one_key_at_one_node)
         if not (streak.is_open and is_wanted):
             continue
         for failure in streak.failures:
@@ -209,5 +231,8 @@ def _may_be_outage(streak: Streak, failure: Failure) -> bool:
     """Return whether a failure counts. A backup may reject everything, as long as another node serves."""
     if streak.node:
         return True
-    is_nothing_served = streak.since < 0 and streak.key is None
-    return failure.others >= 0 or is_nothing_served
+    # ``others`` and ``since`` each hold the time of the last success, or -1 if there was none.
+    has_node_served = failure.others >= 0
+    began_after_success = streak.since >= 0
+    is_nothing_served = streak.key is None and not began_after_success
+    return has_node_served or is_nothing_served

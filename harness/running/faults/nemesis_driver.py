@@ -56,8 +56,8 @@ class AwaitedCalls(NamedTuple):
 
     def missing(self, ledger: Ledger) -> str:
         """Name what has not succeeded since the last fault; "" if the system serves again."""
-        down = self.drivers - {op.f for op in ledger.since_last_fault if op.type == "ok"}
-        return f"call of {listing(sorted(down))}" if down else ""
+        unserved = self.drivers - {op.f for op in ledger.since_last_fault if op.type == "ok"}
+        return f"call of {listing(sorted(unserved))}" if unserved else ""
 
 
 class AwaitedWrite(NamedTuple):
@@ -127,7 +127,10 @@ def _never_starts(fault: Fault) -> bool:
 
 
 def _ending_before(planned: Sequence[Fault], number: int) -> dict[int, int]:
-    """Map the number of each earlier fault that is over when fault ``number`` is to begin to its end, in ms."""
+    """Find the earlier faults that should be over before fault ``number`` begins. Return ``{number: end_ms}``.
+
+    A fault's ``end_ms`` is its planned ``stop_ms``, plus the time by which a trigger may prolong it.
+    """
     start_ms = planned[number].start_ms
     earlier = enumerate(planned[:number])
     return {other_number: other.end_ms for other_number, other in earlier if other.end_ms <= start_ms}
@@ -143,11 +146,11 @@ class NemesisDriver:
         schedule: Schedule,
         families: Mapping[str, Family],
         runtime: Runtime,
-        port: Cluster,
-        recorder: Ledger,
+        cluster: Cluster,
+        ledger: Ledger,
         streams: Streams,
         triggers: Triggers,
-        watch: OnlineChecks,
+        online_checks: OnlineChecks,
         sweeping: Sweeping | None = None,
         awaited: AwaitedCalls | AwaitedWrite | None = None,
     ) -> None:
@@ -157,14 +160,14 @@ class NemesisDriver:
         self._sweeping = sweeping or Sweeping(PointTally())
         self._families = families
         self._runtime = runtime
-        self._cluster = port
-        self._ledger = recorder
+        self._cluster = cluster
+        self._ledger = ledger
         self._streams = streams
         self._triggers = triggers
-        self._online_checks = watch
+        self._online_checks = online_checks
         self._origin_ns = 0
         """The schedule's times count from this moment. Moving it forward delays all faults that have not begun."""
-        self._claims = Claims(port.up)
+        self._claims = Claims(cluster.up)
         self.has_clients = True
         """This becomes false once the clients have sent their last request before the final reads."""
         self._ended: set[int] = set()
@@ -175,7 +178,7 @@ class NemesisDriver:
         """This becomes false once a fault has waited in vain for nodes to start."""
         has_permanent_fault = any(fault.permanent for fault in schedule.faults)
         self._awaited = None if has_permanent_fault else awaited
-        """Faults that wait for service wait for this. They do not if a permanent fault may keep it from coming."""
+        """These requests show that the system serves. None is awaited if a permanent fault may prevent them."""
         self._why_stuck = ""
         """Once a fault has waited in vain for the system to serve, this says for what it waited, and how long."""
 
@@ -353,11 +356,15 @@ class NemesisDriver:
             if crash_points.is_at_points(fault):
                 await self._at_points(number, fault, stream)
                 return
-            applied = self._families[fault.family].applied
+            family = self._families[fault.family]
             # A node that never starts has been down since the beginning of the run.
-            since = 0 if _never_starts(fault) else self._runtime.now()
+            since_ns = 0 if _never_starts(fault) else self._runtime.now()
             await self._inject(
-                number, fault, lambda port: applied(fault, port, stream), since, partial(self._stop_ns, fault)
+                number,
+                fault,
+                fault_context=lambda port: family.applied(fault, port, stream),
+                since_ns=since_ns,
+                stop_ns_of=partial(self._stop_ns, fault),
             )
         finally:
             self._ended.add(number)
@@ -368,7 +375,7 @@ class NemesisDriver:
         """Inject a fault at a crash point, or sweep over the points. A sweep's faults replace it in ``schedule``."""
         has_injected = False
 
-        def inject(crash: Fault, applied: Applied, since: int) -> Coroutine[Any, Any, None]:
+        def inject(crash: Fault, fault_context: Applied, since_ns: int) -> Coroutine[Any, Any, None]:
             nonlocal has_injected
             faults = list(self.schedule.faults)
             # The first crash takes the place of the planned fault. Later ones are appended, to keep the numbers.
@@ -381,9 +388,13 @@ class NemesisDriver:
             has_injected = True
             self.schedule = Schedule(faults=faults)
             if crash_points.is_hold(crash):
-                return self._inject(crash_number, crash, applied, since, partial(self._stop_ns, crash))
+                return self._inject(
+                    crash_number, crash, fault_context, since_ns, partial(self._stop_ns, crash)
+                )
             down_ns = int(crash.parameters["down_ms"]) * MS
-            return self._inject(crash_number, crash, applied, since, lambda begun_ns: begun_ns + down_ns)
+            return self._inject(
+                crash_number, crash, fault_context, since_ns, lambda begun_ns: begun_ns + down_ns
+            )
 
         crashes = PointCrashes(self._cluster, self._origin_ns, self._online_checks.over, inject)
         if fault.shape == crash_points.CRASH_AT:
@@ -398,19 +409,24 @@ class NemesisDriver:
             self._note(fault, {"fault": number, "phase": "unfired"})
 
     async def _inject(
-        self, number: int, fault: Fault, applied: Applied, since: int, stop_ns: Callable[[int], int]
+        self,
+        number: int,
+        fault: Fault,
+        fault_context: Applied,
+        since_ns: int,
+        stop_ns_of: Callable[[int], int],
     ) -> None:
         """Apply a fault, heal it, and record both.
 
-        ``applied`` makes a context manager that applies the fault on entry and heals it on exit. ``since`` is when
-        the injection began. ``stop_ns`` maps the time at which the fault took hold to the time of its heal.
+        ``fault_context`` makes a context manager that applies the fault on entry and heals it on exit. ``since_ns``
+        is when the injection began. Given the time at which the fault took hold, ``stop_ns_of`` says when to heal it.
         """
         family = self._families[fault.family]
         # A fault takes abilities from its targets, such as running at all (``LIFE``). A variant may state its own.
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
         view = FaultView(self._cluster, self._claims)
         requests_before = self._ledger.requests
-        async with applied(cast("FaultPort", view)) as effect:
+        async with fault_context(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
             if effect.chosen:
                 self._store_choices(number, effect.chosen)
@@ -430,37 +446,41 @@ class NemesisDriver:
             if fault.permanent:
                 value["permanent"] = True
             begun_ns = self._runtime.now()
-            if since < begun_ns:
-                value["since"] = since
+            if since_ns < begun_ns:
+                value["since"] = since_ns
             start = self._note(fault, value)
-            await self._online_checks.sleep_until(self._runtime, stop_ns(begun_ns))
+            await self._online_checks.sleep_until(self._runtime, stop_ns_of(begun_ns))
             await self._outlast_waits(number, fault)
             if fault.until_write and not self._why_stuck:
                 await self._await_service(self._runtime.now(), serving_ns=0)
-            until_ns = self._runtime.now()
+            exit_began_ns = self._runtime.now()
         await view.close()
-        # A triggered fault waits out its length while its context exits, so its healing begins later.
-        healing_ns = until_ns if fault.trigger is None else self._runtime.now()
-        evidence = self._qualified(effect.evidence, family, start, healing_ns, requests_before)
+        # A fault with a trigger stays active during the exit too, until it has lasted the trigger's ``hold_ms``.
+        active_until_ns = exit_began_ns if fault.trigger is None else self._runtime.now()
+        evidence = self._corrected_evidence(effect.evidence, family, start, active_until_ns, requests_before)
         phase = KEPT if fault.permanent else "stop"
         stop_value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
-        if healing_ns < self._runtime.now():
-            stop_value["until"] = healing_ns
+        if active_until_ns < self._runtime.now():
+            stop_value["until"] = active_until_ns
         self._note(fault, stop_value)
 
-    def _qualified(
-        self, evidence: dict[str, Any], family: Family, start: Op, healing_ns: int, requests_before: int
+    def _corrected_evidence(
+        self, evidence: dict[str, Any], family: Family, start: Op, active_until_ns: int, requests_before: int
     ) -> dict[str, Any]:
         """Correct a fault's evidence of its own effect with what the history shows about clients and other faults."""
+        # ``needs`` lists the abilities that a target must have for the fault's effect to be observed.
+        shows_in_message_handling = family.needs == REACHABLE
         # A node with a disk fault keeps running, so failed requests are no evidence of such a fault.
-        if family.needs == REACHABLE and family.name != "disk":
-            evidence = self._with_failures(evidence, start)
-        if was_out_of_reach(self._ledger.faults, start, healing_ns):
+        if shows_in_message_handling and family.name != "disk":
+            evidence = self._with_failed_requests(evidence, start)
+        if was_out_of_reach(self._ledger.faults, start, active_until_ns):
             evidence = {**evidence, "bit": False}  # The stored key "bit" says whether the fault took effect.
         met_no_request = self._ledger.requests == requests_before
         if met_no_request and not self.has_clients:
             return not_felt(evidence, TOO_LATE)
-        if not family.evidence or shares_counters(self._ledger.faults, start, healing_ns):
+        type_defines_evidence = bool(family.evidence)
+        # Disks and links count effects without noting which fault caused them, so overlapping faults are ambiguous.
+        if not type_defines_evidence or shares_counters(self._ledger.faults, start, active_until_ns):
             return {**evidence, "observable": False}
         return evidence
 
@@ -472,12 +492,11 @@ class NemesisDriver:
         )
         self.schedule = Schedule(faults=faults)
 
-    def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
-        """Count a fault as effective if requests failed while it held its nodes, although it saw none arrive.
-
-        The key "idle" of the evidence says why a fault had no effect, and is then removed.
-        """
-        if "idle" not in evidence or "nodes" not in evidence:
+    def _with_failed_requests(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
+        """Count a fault that saw no effect at its nodes as effective, if it made client requests fail."""
+        saw_no_effect = "idle" in evidence  # The value of "idle" is the reason.
+        has_observed_nodes = "nodes" in evidence
+        if not (saw_no_effect and has_observed_nodes):
             return evidence
         failed = failed_during(self._ledger.ops, self._ledger.faults, start)
         if not failed:
@@ -508,11 +527,12 @@ class NemesisDriver:
         # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
         # middle, its handler would keep running after its death.
         await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
-        # A fault with a cue is aimed at the node of the event, and from there on it is an ordinary timed fault.
+        # A cue is a trigger whose event a scripted step emits on purpose. It names the target, as a disk event does.
         if fault.target == "one" and (fault.cue or trigger.kind == DISK_EVENT):
             fault = msgspec.structs.replace(fault, target=(triggering_node,))
         if not fault.cue:
             return fault
+        # Once its cue has come, the fault is an ordinary timed one.
         now_ms = (self._runtime.now() - self._origin_ns) // MS
         stop_ms = min(fault.stop_ms, now_ms + trigger.hold_ms)
         return msgspec.structs.replace(fault, start_ms=now_ms, stop_ms=stop_ms, trigger=None)

@@ -51,6 +51,9 @@ def _adopt_failures_of_other_version(results: list[Result], run: CheckedRun) -> 
     return with_other_version(run.planned.spec, results, run.input_of)
 
 
+# The next three adjustments apply only to third-party systems, whose nodes the harness probes (``is_probed``).
+
+
 def _flag_inactive_clients(results: list[Result], run: CheckedRun) -> list[Result]:
     if not run.planned.sut.is_probed:
         return results
@@ -122,7 +125,7 @@ ADJUSTMENTS = (
     # Each of these two changes the remarks of a different checker, so their order does not matter.
     _mention_rejected_cas,
     _redact_quoted_logs,
-    # The steps above interpret results by the run's own history, which these results are not about.
+    # These results are not about the run's history, so they come after the steps that consult it.
     _append_results_from_outside_the_history,
     # This is the most general hint, and an anomaly gets it only if it has none yet.
     _hint_at_assumed_promises,

@@ -63,16 +63,17 @@ def run_checkers(names: Sequence[str], record: Record, monitors: Sequence[Stepwi
     the trace.
     """
     monitor_names = {monitor.name for monitor in monitors}
+    # A checker may be named as in an older release, or more than once.
     current_names = dict.fromkeys(checkers.RELEASED_NAMES.get(name, name) for name in names)
     created: list[Checker] = [checkers.create(name) for name in current_names if name not in monitor_names]
-    results = [result_of(checker.name, partial(_checked, checker, record)) for checker in created]
+    results = [result_of(checker.name, partial(_run_checker, checker, record)) for checker in created]
     if not monitors:
         return results
     byzantine = liars(record.history)
     all_nodes = {*record.nodes, *byzantine}
     ignored_traces = Exemption(len(byzantine), len(all_nodes), "node trace", "the node was made Byzantine")
     for monitor in monitors:
-        result = result_of(monitor.name, partial(_concluded, monitor, record.history))
+        result = result_of(monitor.name, partial(_final_result, monitor, record.history))
         results.append(with_exemptions(result, ignored_traces))
     return results
 
@@ -80,7 +81,7 @@ def run_checkers(names: Sequence[str], record: Record, monitors: Sequence[Stepwi
 def with_other_version(
     spec: RunSpec, results: Sequence[Result], input_of: Callable[[str], Record]
 ) -> list[Result]:
-    """Run each checker that found no failure again as it is in the version ``checks_from``, and adopt its failure."""
+    """Repeat each check that did not fail with the checker's code from ``checks_from``, and adopt any failure."""
     return [_stricter_result(spec, result, input_of) for result in results]
 
 
@@ -92,21 +93,21 @@ def _stricter_result(spec: RunSpec, own: Result, input_of: Callable[[str], Recor
     checker = checker_at(spec, spec.checks_from, own.checker)
     if not checker:
         return own
-    other = result_of(own.checker, partial(_checked, checker, input_of(own.checker)))
+    other = result_of(own.checker, partial(_run_checker, checker, input_of(own.checker)))
     if other.reason == UNREADABLE and own.reason != UNREADABLE:
         raise UsageError(f"checks_from: that version of the checker {own.checker} {other.why}")
     return other if other.verdict == "invalid" else own
 
 
-def _checked(checker: Checker, record: Record) -> Result:
+def _run_checker(checker: Checker, record: Record) -> Result:
     """Run one checker, and return its result with what the checker declares about its anomalies."""
     return checkers.with_declarations(checked(checker, record), checker, record.options)
 
 
-def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
+def _final_result(monitor: Stepwise, history: Sequence[Op]) -> Result:
     """Feed the history to a trace monitor and return its final result."""
     monitor.observe_all(history)
-    result = resolved(monitor.result(), history)
+    result = resolved(monitor.result(), history)  # This links its anomalies to the clients' operations.
     return checkers.with_declarations(result, monitor, monitor.options)
 
 
@@ -135,8 +136,10 @@ def own_histories(spec: RunSpec, directory: Path) -> list[Result]:
 
 
 def result_of(name: str, check: Callable[[], Result]) -> Result:
-    """Call ``check`` and return its result. ValueError gives an ``unknown`` verdict; other exceptions are checker
-    bugs.
+    """Call ``check`` and return its result.
+
+    The verdict is ``unknown`` if the check passes without examining anything (``vacuous``), or raises ValueError.
+    Any other exception is a bug in the checker, and becomes a HarnessError.
     """
     try:
         return vacuous(check())

@@ -155,7 +155,7 @@ def unhealed(
     ``before`` and ``after`` are the per-link message counters at the start and the end of the final phase.
     """
     recorded = faults(ops)
-    excused = away(recorded)
+    excused = away(recorded)  # These nodes are meant to stay away.
     problem = _faulty_link(before, after, excused)
     if problem:
         return problem
@@ -178,6 +178,7 @@ def _faulty_link(
     """Describe a link that refused or altered frames in the final phase, unless it may lead to an excused node."""
     for link in sorted(after):
         source, destination = link
+        # The destination ``ANY`` stands for all receivers, which include the excused nodes.
         if source in excused or destination in excused or (excused and destination == ANY):
             continue
         earlier = before.get(link, LinkCount())
@@ -195,6 +196,7 @@ def _faulty_node(node: str, state: NodeState, ended: Sequence[Fault]) -> str:
     if state.paused:
         return f"{node} was still paused after the last heal"
     is_killed = not state.up and not state.asleep and state.exit_status == SIGKILL
+    # A process that was started after those faults must have been killed by something else.
     if is_killed and state.incarnation <= _last_incarnation(ended, node):
         return f"{node} was not restarted after the last heal"
     if state.disk:
@@ -246,7 +248,7 @@ def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
     return ""
 
 
-def _linearizability(paired: Sequence[Operation], result: Result) -> dict[str, int]:
+def _linearizability_counts(paired: Sequence[Operation], result: Result) -> dict[str, int]:
     """Count the keys and operations that the linearizability checker should examine. It skips unanswered reads."""
     model = MODELS.get(str(result.coverage.get("model")))
     reads = model.reads if model is not None else frozenset()
@@ -270,7 +272,7 @@ def _ok_operations(paired: Sequence[Operation], result: Result) -> dict[str, int
 
 
 EXPECTED = {
-    "linearizability": _linearizability,
+    "linearizability": _linearizability_counts,
     "stats": _all_operations,
     "availability": _all_operations,
     "progress": _all_operations,
@@ -281,7 +283,7 @@ EXPECTED = {
 
 
 def unseen(
-    tally: EventCounter, trace: TraceFile, results: Sequence[Result], counted: Mapping[str, Sequence[str]]
+    counter: EventCounter, trace: TraceFile, results: Sequence[Result], counted: Mapping[str, Sequence[str]]
 ) -> str:
     """Return an error message if an observer or trace checker missed events of the trace file, else "".
 
@@ -289,13 +291,13 @@ def unseen(
     """
     with trace.open() as file:
         lines = sum(1 for _ in file)
-    if lines != tally.events:
-        return f"trace.jsonl has {lines} events, but observers saw {tally.events}"
+    if lines != counter.events:
+        return f"trace.jsonl has {lines} events, but observers saw {counter.events}"
     for result in results:
         if not counted.get(result.checker):
             continue
         seen = result.coverage.get("events")
-        expected = sum(tally.kinds.get(kind, 0) for kind in counted[result.checker])
+        expected = sum(counter.kinds.get(kind, 0) for kind in counted[result.checker])
         if seen not in (0, expected):
             return f"{result.checker} saw {seen} of {expected} events"
     return ""
