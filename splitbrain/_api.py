@@ -196,7 +196,7 @@ def run(
         warn_of_unused([planned.spec], planned.sut)
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
-        with node_data.bounded(_store(store), folder):
+        with node_data.trimming_afterwards(_store(store), folder):
             outcome = execute(planned, folder, report=False)
         if outcome.verdict != "valid":
             _note_failure(folder)

@@ -62,8 +62,10 @@ class TimedWorker(nullcontext):
         future.set_result(result)
         return future
 
-    def ended(self, _job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, _job: Job | Batch, future: Future[Any]) -> Any:
         return future.result()
+
+    ended = result_of  # Older checkouts call it by this name.
 
     def _end(self, sign: str) -> NoReturn:
         cpu_s = time.process_time() - self._began_s if sign else math.inf

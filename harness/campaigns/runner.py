@@ -4,7 +4,9 @@ Each finished run is appended to a journal (``results/journal.py``). The other f
 an interrupted campaign can be resumed.
 
 A run's number tells its kind. Planned runs count upwards from 0, baseline runs downwards from -1, and the reruns of
-known failures downwards from ``FIRST``.
+known failures downwards from ``FIRST_RERUN_NUMBER``.
+
+A run is *doubtful* if other clusters may have caused its failure by starving it of CPU (``doubtful_runs.py``).
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.calibration.recovery_time import Recoveries
 from harness.campaigns.criteria.conclusion import StoredGate
-from harness.campaigns.criteria.expected_bugs import hunts
+from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.criteria.pass_criteria import Judgement, judge
 from harness.campaigns.defining.campaign import CLUSTERS_MAX, Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.defining.matrix_labels import program_names
@@ -34,7 +36,7 @@ from harness.campaigns.executing.jobs import (
     Batch,
     Job,
     JobError,
-    Nearest,
+    RemoteOrLocalPool,
     WorkerPool,
     attempt,
     blank,
@@ -46,7 +48,14 @@ from harness.campaigns.executing.run_queues import RunQueue, split_into_queues
 from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.campaigns.executing.work_source import Summary, WorkSource
 from harness.campaigns.executing.worker_pool import LocalPool
-from harness.campaigns.failures.known_failures import FIRST, PLACE, KnownFailure, asks, recurrences, tries
+from harness.campaigns.failures.known_failures import (
+    FIRST_RERUN_NUMBER,
+    KNOWN_DIRECTORY,
+    KnownFailure,
+    covers,
+    plan_reruns,
+    recurrences,
+)
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
@@ -86,7 +95,7 @@ __all__ = [
 BASELINE = "baseline"
 """Baseline runs have this group, and are stored in a directory of this name."""
 RUNS_PER_SAVE_STEP = 50
-"""``campaign.json`` is rewritten after every run at first. The interval grows by one run for every this many runs."""
+"""``campaign.json`` is rewritten after every run, after every second run once this many have ended, and so on."""
 
 
 class Progress(Protocol):
@@ -138,7 +147,7 @@ class CampaignRunner:
         self._known = known
         self._work = WorkSource() if work is None else work
         self._is_resumable = work is None
-        self._programs = program_names(run.spec.bin for run in planned if run.spec.bin)
+        self._program_names = program_names(run.spec.bin for run in planned if run.spec.bin)
         self._is_partial = _omits_groups(campaign, planned)
         self._recoveries = Recoveries()
 
@@ -153,13 +162,13 @@ class CampaignRunner:
         self.entries: dict[int, Entry] = {}
         """The finished runs are kept here by their numbers."""
         self.baseline_runs = _plan_baselines(planned) if campaign.baseline else []
-        self._queues = split_into_queues([*tries(known), *self.baseline_runs, *planned])
+        self._queues = split_into_queues([*plan_reruns(known), *self.baseline_runs, *planned])
         self._queue_by_number = {run.number: queue for queue in self._queues for run in queue.waiting}
 
         # The rest concerns only runs on real clusters.
         self.clusters = self._work.clusters or SideBySide(campaign.clusters)
         self.machine = SharedMachine()
-        """A caller that runs clusters of its own at the same time replaces this with the machine that it shares."""
+        """A caller that runs its own clusters (*guests*) beside the campaign's replaces this with the shared one."""
         self._failed_starts = FailedStarts(self.clusters)
         self._busy_workers = 0
         self._runs_in_workers: dict[str, Job] = {}
@@ -167,7 +176,7 @@ class CampaignRunner:
         self._last_run_was_remote = False
         self._doubtful: dict[int, DoubtfulRun] = {}
         """The runs whose failures wait for confirmation are kept here by their numbers."""
-        self._rerun_signatures: set[str] = set()
+        self._signatures_paused_for: set[str] = set()
         """A hunt has already paused to confirm a failure with each of these signatures."""
 
     # Opening the campaign's directory
@@ -267,8 +276,8 @@ class CampaignRunner:
             self._accept_result(job, result)
 
     def _execute_rest(self, local: WorkerPool, remote: WorkerPool | None) -> None:
-        """Execute runs side by side in workers for as long as possible, then one alone in this process, and so on."""
-        pool = local if remote is None else Nearest(remote, local)
+        """Alternate between running jobs side by side in workers, and running one job alone in this process."""
+        pool = local if remote is None else RemoteOrLocalPool(remote, local)
         machine = self.machine
         next_job = partial(self._next_job_if_admitted, remote)
         while True:
@@ -305,7 +314,7 @@ class CampaignRunner:
         """Return the next job for a worker, if the machine's other users leave room for it."""
         limit = self.clusters.limit
         if remote is not None and self._last_run_was_remote:
-            # A run that had to wait in the remote pool's queue would end too late.
+            # Submit no more than the remote pool can start now. A queued run would end too late.
             limit = min(limit, remote.capacity())
         is_admitted = self.machine.admit(self._busy_workers, limit)
         job = self._next_job_for_worker(remote) if is_admitted else None
@@ -348,7 +357,7 @@ class CampaignRunner:
         return not (self.clusters.is_busy and self._recoveries.must_measure(spec))
 
     def _peek_real_spec(self) -> RunSpec | None:
-        """Return the settings of the run that ``_take_real_job`` would start. Of a hunt, only the base is known."""
+        """Return the settings of the run that ``_take_real_job`` would start, or those that a hunt would vary."""
         if self._failed_starts.waiting:
             return self._failed_starts.waiting[0].spec
         queue = self._ready_real_queue()
@@ -374,7 +383,7 @@ class CampaignRunner:
         """Return the next job for this process. The reruns of doubtful runs come last, unless they are urgent."""
         urgent = self._urgent_doubtful_run()
         if urgent is not None:
-            self._rerun_signatures.add(urgent.entry.sign)
+            self._signatures_paused_for.add(urgent.entry.sign)
             return self._start_job(urgent.job.planned)
         if self._failed_starts.waiting:
             return self._start_job(self._failed_starts.waiting.popleft())
@@ -383,24 +392,31 @@ class CampaignRunner:
             return job
         return self._next_rerun()
 
+    @property
+    def _is_real_hunt(self) -> bool:
+        """Whether the runs come from a hunt on real clusters."""
+        return self._work.real_base is not None
+
     def _urgent_doubtful_run(self) -> DoubtfulRun | None:
         """Return the doubtful run that must be repeated before further runs begin, if there is one.
 
         A hunt generates runs until its time is over, and would then have no time for reruns. It therefore pauses for
         the first failure with each signature.
         """
-        is_real_hunt = self._work.real_base is not None
-        if not is_real_hunt:
+        if not self._is_real_hunt:
             return None
         for doubtful in self._doubtful.values():
-            if doubtful.entry.sign in self._rerun_signatures or self._was_seen_before(doubtful.entry):
+            if doubtful.entry.sign in self._signatures_paused_for or self._was_seen_before(doubtful.entry):
                 continue
             if self._has_time_for(doubtful.job.spec):
                 return doubtful
         return None
 
     def _next_rerun(self) -> Job | None:
-        """Return a job that repeats a doubtful run. Record those on the way that need no rerun or cannot have one."""
+        """Return a job that repeats a doubtful run.
+
+        A doubtful run is recorded without a rerun if other runs have shown its failures, or if no time is left.
+        """
         for doubtful in list(self._doubtful.values()):
             if self._was_seen_before(doubtful.entry):
                 del self._doubtful[doubtful.entry.number]
@@ -417,7 +433,7 @@ class CampaignRunner:
     def _start_job(self, run: Planned) -> Job:
         """Report that a run starts, and return the job that executes it."""
         run = replace(run, spec=self._recoveries.with_recovery_time(run.spec))
-        program = self._programs.get(run.spec.bin or "", "")
+        program = self._program_names.get(run.spec.bin or "", "")
         relative = _run_directory(run, program)
         directory = self.folder / relative
         shutil.rmtree(directory, ignore_errors=True)  # An interrupted run may have left it.
@@ -427,7 +443,6 @@ class CampaignRunner:
         if run.number in self._doubtful:
             within_s += self._work.overtime_s
         keep: Keep = "all" if _is_baseline(run.number) else self.campaign.keep
-        is_real_hunt = self._work.real_base is not None
         return Job(
             planned=run,
             folder=str(directory),
@@ -436,7 +451,8 @@ class CampaignRunner:
             limits=self.campaign.limits,
             within_s=within_s,
             program=program,
-            reports_valid=keep == "all" or not is_real_hunt,  # Few of a hunt's valid runs are ever read.
+            # Few of a hunt's valid runs are ever read.
+            reports_valid=keep == "all" or not self._is_real_hunt,
         )
 
     # Handling a job's result
@@ -473,7 +489,7 @@ class CampaignRunner:
         """Note that a job's cluster has ended, and return whether it shared the machine with other clusters."""
         was_in_worker = self._runs_in_workers.pop(job.name, None) is not None
         ran_beside_guests = was_in_worker and self.machine.has_guests
-        typical_use = None
+        typical_use = None  # A run that takes all the CPU it can get is not typical.
         if isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec):
             typical_use = result.use
         self.clusters.guests = self.machine.guests
@@ -489,7 +505,7 @@ class CampaignRunner:
     def _was_seen_before(self, entry: Entry) -> bool:
         """Return whether the runs in the journal have shown all the failures of this one."""
         seen = [failure for earlier in self.entries.values() for failure in earlier.failures]
-        return all(any(map(failure.matches, seen)) for failure in entry.failures)
+        return all(any(failure.matches(other) for other in seen) for failure in entry.failures)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
         """Keep a doubtful run out of the journal until it has been repeated alone."""
@@ -534,6 +550,7 @@ class CampaignRunner:
         directory = self.folder / entry.folder
         if not job.spec.simulated:
             is_new_failure = bool(entry.sign) and not self._was_seen_before(entry)
+            # When the store is full, spare data is deleted first.
             node_data.keep(self.store, directory, spare=not is_new_failure)
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
         if self._is_resumable and _is_kept_on_resume(entry):
@@ -554,7 +571,7 @@ class CampaignRunner:
         return sum(len(queue.waiting) + queue.in_progress for queue in self._queues)
 
     def _simulated_jobs_left(self) -> int:
-        if not self.planned:
+        if not self.planned:  # A hunt plans no runs.
             return self._work.simulated_jobs
         return sum(len(queue.waiting) for queue in self._queues if queue.is_simulated)
 
@@ -571,14 +588,16 @@ class CampaignRunner:
     def recurrences(self) -> list[Recurrence]:
         """Return the status of each known failure (reproduced or not), followed by any new failures."""
         reruns = [entry for number, entry in self.entries.items() if _is_known_rerun(number)]
-        return recurrences(self._known, reruns, self._main_entries(), self._covers, utc_now(), self._programs)
+        return recurrences(
+            self._known, reruns, self._main_entries(), self._covers, utc_now(), self._program_names
+        )
 
     def _covers(self, failure: RunSpec) -> bool:
         """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""
         if self._work.covers(failure):
             return True
         spec_by_cell = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
-        return any(asks(spec, failure) for spec in spec_by_cell.values())
+        return any(covers(spec, failure) for spec in spec_by_cell.values())
 
     def _write_results(
         self, stage: Literal["running", "finished"], *, interrupted: bool = False
@@ -591,15 +610,15 @@ class CampaignRunner:
         work_summary = self._work.summary(runs, is_final=is_finished)
         if work_summary is None:
             work_summary = Summary(self.campaign.gate)
-            missing = self._remaining()
+            missing_runs = self._remaining()
         else:
-            missing = 0  # A hunt may end at any time.
+            missing_runs = 0  # A hunt may end at any time.
         coverage = work_summary.tried
         judgement = judge(
             work_summary.gate,
             runs,
             baseline,
-            missing,
+            missing_runs,
             known,
             short=coverage.short if coverage else None,
             limitations=campaign_limitations.limitations(runs, coverage),
@@ -619,7 +638,7 @@ class CampaignRunner:
                 judgement.passed, judgement.lines, judgement.codes, judgement.runs, judgement.weak
             ),
             figures=totals,
-            hunts=hunts(runs),
+            hunts=expected_failure_results(runs),
             runs=runs,
             baseline=baseline,
             trend=[*read_trend(trend_file), totals],
@@ -665,11 +684,11 @@ def _plan_baselines(planned: Sequence[Planned]) -> list[Planned]:
 
 
 def _is_baseline(number: int) -> bool:
-    return FIRST < number < 0
+    return FIRST_RERUN_NUMBER < number < 0
 
 
 def _is_known_rerun(number: int) -> bool:
-    return number <= FIRST
+    return number <= FIRST_RERUN_NUMBER
 
 
 def _is_kept_on_resume(entry: Entry) -> bool:
@@ -684,8 +703,8 @@ def _run_directory(run: Planned, program: str) -> str:
     faults = spec.disturbances() or ["no-faults"]
     title = "-".join([subject, spec.workload, *faults])
     if _is_known_rerun(run.number):
-        position = FIRST - run.number + 1
-        return f"{PLACE}/{position:02d}-{slug(title)}"
+        position = FIRST_RERUN_NUMBER - run.number + 1
+        return f"{KNOWN_DIRECTORY}/{position:02d}-{slug(title)}"
     if _is_baseline(run.number):
         title = f"{spec.env}-{title}"
         return f"{BASELINE}/{slug(title)}-{abs(run.number)}"

@@ -11,7 +11,7 @@ from typing import Annotated
 import typer
 
 from checkers import Record, create, merge
-from harness.campaigns.criteria.expected_bugs import Hunt, hunts
+from harness.campaigns.criteria.expected_bugs import Hunt, expected_failure_results
 from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.display import CampaignProgress
 from harness.campaigns.results.journal_entry import Entry
@@ -82,7 +82,9 @@ def bugs(
     for system, name in names:
         own = [e for e in runs if (e.system, e.bug) == (system, name)]
         # A bug may be tested in several configurations; each gets a row.
-        rows += [_row(SYSTEMS[system], name, hunt, own, runner.folder) for hunt in hunts(own)]
+        rows += [
+            _row(SYSTEMS[system], name, hunt, own, runner.folder) for hunt in expected_failure_results(own)
+        ]
     for line in columns([HEAD, *rows]):
         say(line)
     for line, code in zip(judgement.lines, judgement.codes, strict=True):

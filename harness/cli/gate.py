@@ -171,13 +171,13 @@ def gate(
     if summary is not None:
         check_output(summary, "--summary")
     fields = _run_fields(flags)
-    real_arguments = arguments(fields) + _as_arguments(
+    real_only_arguments = arguments(fields) + _as_arguments(
         build=build, workload=workload, nemesis=nemesis, clusters=clusters, min_fault_runs=min_fault_runs
     )
     fields["options"] = parse_pairs(option or [], "gate: --option")
     specs = _resolve_systems(system or [], fields)
-    if real_arguments and any(spec.simulated for spec in specs):
-        flag = real_arguments[0].flag
+    if real_only_arguments and any(spec.simulated for spec in specs):
+        flag = real_only_arguments[0].flag
         raise UsageError(f"gate: {flag} applies only to a client file, an adapter, --bin or a Compose file")
     choices = Choices(
         stated=frozenset(fields),
@@ -201,7 +201,7 @@ def gate(
     short_commit = scope.commit[:SHORT_HASH_LENGTH]
     repeat_arguments = [
         *_as_arguments(base=short_commit or base, system=system, tolerance=tolerance),
-        *real_arguments,
+        *real_only_arguments,
         *arguments({"options": fields["options"]}),
         *_as_arguments(minutes=minutes, min_runs=min_runs, seed=seed),
     ]
@@ -209,17 +209,17 @@ def gate(
         repeat_arguments.append(Argument("--require-tested"))
     if strict:
         repeat_arguments.append(Argument("--strict"))
-    decision = _decision_without_answers(base, scope, outputs, repeat_arguments, is_strict=strict)
+    decision = _initial_decision(base, scope, outputs, repeat_arguments, is_strict=strict)
     run_store = open_store(store)
     base_name = scope.commit or slug(Path(base).name)
     directory = _new_gate_directory(run_store, base_name[:SHORT_HASH_LENGTH], seed)
     record_change(directory, decision.versions)
     _announce(decision, scope, seed)
 
-    # Ask the questions.
+    # Test both versions. Each section of the decision answers one question, such as whether the change is correct.
     protocol_minutes = minutes or PROTOCOL_MINUTES
-    subject_minutes = [subject.seconds / 60 for subject in scope.subjects]
-    decision.minutes = max([protocol_minutes, *subject_minutes])
+    real_system_minutes = [subject.seconds / 60 for subject in scope.subjects]
+    decision.minutes = max([protocol_minutes, *real_system_minutes])
     dask_connection = nullcontext() if remote is None else remote.cluster
     with dask_connection, _progress("loading both versions") as note:
         change_gate = ChangeGate(
@@ -332,8 +332,8 @@ def _check_system_flags(names: Sequence[str], fields: dict[str, Any]) -> None:
 def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
     """Return whether a protocol's source is in the current repository.
 
-    ``is_named`` says that ``--system`` names the protocol. Raises UsageError if a named protocol is elsewhere, or if
-    none is named outside Splitbrain's own repository.
+    ``is_named`` says that ``--system`` names the protocol. Raises UsageError if a named protocol is elsewhere.
+    Outside Splitbrain's own repository, it is also an error to name no system.
     """
     from harness.planning import versions  # noqa: PLC0415
 
@@ -379,7 +379,7 @@ def _dask_workers(
     return Remote(cluster, scope.change, scope.commit, outputs, say)
 
 
-def _decision_without_answers(
+def _initial_decision(
     ref: str, scope: GateScope, outputs: Sequence[Path], repeat_arguments: list[Argument], *, is_strict: bool
 ) -> Decision:
     """Return a decision that so far says only what is compared, and how to repeat the gate."""
@@ -427,7 +427,7 @@ def _announce(decision: Decision, scope: GateScope, seed: int) -> None:
 
 
 def _minimum_work_of_protocol(minutes: float, min_runs: int | None) -> MinimumWork:
-    """Return how many runs a protocol needs. The default is not required if the user has shortened the budget."""
+    """Return how many runs a protocol needs to pass. With fewer ``minutes`` than usual, the default is waived."""
     from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork  # noqa: PLC0415
 
     budget_s = 60 * minutes
@@ -450,7 +450,7 @@ def _saving_for_replay(
 
 @contextmanager
 def _reporting_if_interrupted(directory: Path, result_files: ResultFiles) -> Iterator[None]:
-    """After Ctrl-C, write the report of each hunt so far. The failures in these may be the base's too."""
+    """After Ctrl-C, write the report of each hunt so far. A failure in such a report may also occur in the base."""
     from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
     from harness.campaigns.output.markdown_summary import escaped  # noqa: PLC0415
 
@@ -482,7 +482,7 @@ def _write_reports(decision: Decision, directory: Path, junit: Path | None, summ
 
 
 def _print_decision(decision: Decision, report: Path) -> None:
-    """Print the whole answers with ``--verbose``, the annotations in GitHub Actions, and always the summary."""
+    """Print the summary. It follows the full sections with ``--verbose``, and annotations in GitHub Actions."""
     from harness.gating.output import reports, terminal  # noqa: PLC0415
 
     for section in decision.sections:

@@ -16,7 +16,7 @@ import typer
 from harness.campaigns.criteria.conclusion import Conclusion, verdict_of
 from harness.campaigns.criteria.pass_criteria import LIMITS, Judgement
 from harness.campaigns.defining.campaign import Campaign, Overrides, Planned, baselines, load, plan
-from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, remember, tries
+from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, plan_reruns, remember
 from harness.campaigns.failures.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.display import COLOURS, CampaignProgress, show_results, show_table
@@ -131,10 +131,12 @@ def run(
         check_output(path, flag)
     remote_pool = place_of(dask, jobs)
     run_store = open_store(store)
-    known = of_systems(run_store, (run.spec for run in planned if run.expect == "valid"))
-    runner = CampaignRunner(definition, planned, str(campaign), run_store, CampaignProgress(planned), known)
+    known_failures = of_systems(run_store, (run.spec for run in planned if run.expect == "valid"))
+    progress = CampaignProgress(planned)
+    runner = CampaignRunner(definition, planned, str(campaign), run_store, progress, known_failures)
     runner.open(resume=resume)
-    _say_start(runner, len(tries(known)), rerun_command(campaign, overrides, store), resume=resume)
+    reruns = len(plan_reruns(known_failures))
+    _say_start(runner, reruns, rerun_command(campaign, overrides, store), resume=resume)
 
     workers = jobs or os.cpu_count() or 1
     try:
@@ -145,7 +147,8 @@ def run(
         file_flags = [Argument(flag, str(path)) for flag, path in requested_files.items()]
         say(f"to continue: {rerun_command(campaign, overrides, store, file_flags)} --resume")
         raise
-    _copy_results(runner.folder, junit, summary)  # The command may be killed while it shrinks failures.
+    # Copy the results once now, in case the command is killed while it shrinks failures.
+    _copy_results(runner.folder, junit, summary)
 
     failures = []
     try:
@@ -243,7 +246,7 @@ def say_outcome(state: State, judgement: Judgement, page: Path, *, has_matrix: b
     else:
         if judgement.code != INVALID:  # What was left untested says nothing about a failure.
             say_lines(brief_lines(judgement.limitations), "yellow")
-        for criterion in conclusion.unmet[1:]:  # The first one is the reason in the last line.
+        for criterion in conclusion.unmet[1:]:  # The first is printed below, as the reason for the result.
             say(f"not met: {criterion.text}", COLOURS[criterion.verdict])
     reason = conclusion.unmet[0].text if conclusion.unmet else _describe_extent(state.figures)
     qualifier = WEAKLY if judgement.is_weak else ""
@@ -283,7 +286,7 @@ def _say_details(state: State, judgement: Judgement) -> None:
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
     if total.bite:
         say(f"faults that took effect: {effects_text(total)}")
-    earlier_executions = state.trend[:-1]
+    earlier_executions = state.trend[:-1]  # The trend ends with the present execution.
     if earlier_executions:
         previous = earlier_executions[-1]
         say(f"last time ({previous.started}): {previous.verdicts}; {100 * previous.ok_fraction:.1f} % ok")
@@ -316,10 +319,10 @@ def check_plan(planned: list[Planned], source: str) -> None:
 def _hint_without_docker(planned: list[Planned]) -> str:
     """Return a hint with the flags under which every run of the campaign can do without Docker; empty if none."""
     spec_by_cell = {run.cell: run.spec for run in planned}
-    others: tuple[EnvName, ...] = ("process", "sim")
+    envs_without_docker: tuple[EnvName, ...] = ("process", "sim")
     flags = [
         f"--env {env}"
-        for env in others
+        for env in envs_without_docker
         if all(is_valid(msgspec.structs.replace(spec, env=env)) for spec in spec_by_cell.values())
     ]
     return f"; to run without Docker, add {' or '.join(flags)}" if flags else ""

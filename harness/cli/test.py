@@ -33,7 +33,7 @@ from harness.planning.spec import SECOND, RunSpec
 from harness.planning.timeouts import quiet_s
 from harness.report import run_report
 from harness.running.run import execute
-from harness.shrinking.experiments import budget_s, experiment
+from harness.shrinking import experiments
 from harness.shrinking.inspection import record_steps, steps_max
 from harness.storage import node_data
 from harness.storage.store import slug
@@ -115,13 +115,13 @@ def _default_name(spec: RunSpec, fields: Fields) -> str:
 
 def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
     """Execute a run in a new directory under ``store``, print the outcome, and return the exit code."""
-    planned = plan_of(spec)
+    planned = plan_of(spec)  # Planning may raise the time limit to make room for long faults.
     warn_of_unused([spec], planned.sut)
     is_extended = planned.spec.time_limit > spec.time_limit
     if is_extended:
         spec = planned.spec
     # These two read settings that are used only after a failure. Call them now to reject a malformed one early.
-    budget_s()
+    experiments.budget_s()
     steps_max()
     opened_store = open_store(store)
     directory = opened_store.new(spec.name, spec.seed)
@@ -130,10 +130,14 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
         detail(
             f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
         )
-    with node_data.bounded(opened_store, directory), progress_reporter(spec, quiet_s(planned)) as progress:
+    with (
+        node_data.trimming_afterwards(opened_store, directory),
+        progress_reporter(spec, quiet_s(planned)) as progress,
+    ):
         outcome = execute(planned, directory, report=False, on_progress=progress)
         if outcome.verdict == "invalid":
-            experiment(directory)
+            # For the report, store which fault types the failure needs, and the steps that led to it.
+            experiments.experiment(directory)
             record_steps(directory)
         run_report(directory)
     for line in _details(outcome.summary):
@@ -150,13 +154,15 @@ def _remarks(summary: Mapping[str, Any]) -> Iterator[str]:
     """Yield what was unusual about the execution of a run."""
     if late_s := summary.get("late_s"):
         yield f"faults were injected up to {late_s:.0f} s late because nodes or hosts were slow to respond"
-    if finished_services := summary["world"].get("one_shot"):
-        names = ", ".join(finished_services)
-        yield f"{names} finished with status 0; to plan no faults there, use {jobs.option(finished_services)}"
+    # A one-shot service of a Compose file does its work and exits, as a migration does.
+    if one_shot_services := summary["world"].get("one_shot"):
+        names = ", ".join(one_shot_services)
+        one_shot_flag = jobs.option(one_shot_services)
+        yield f"{names} finished with status 0; to plan no faults there, use {one_shot_flag}"
 
 
 def _details(summary: Mapping[str, Any]) -> Iterator[str]:
-    """Yield what explains the extent of a run without weakening its verdict."""
+    """Yield lines for ``--verbose`` that say why a run stopped early, and which checks it skipped."""
     if stop := summary.get("stopped"):
         yield f"stopped at op {stop['op']}: {stop['checker']} detected a violation"
     if skipped := summary.get("skipped"):

@@ -161,7 +161,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
     recorded = recorded_verdict(folder)
     if real:
         live = store.new(spec.name, spec.seed, latest=False)
-        with node_data.bounded(store, live):
+        with node_data.trimming_afterwards(store, live):
             outcome = execute(planned, live)
         result = Replayed(
             spec=spec,

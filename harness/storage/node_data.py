@@ -75,7 +75,7 @@ def keep(store: Store, run: Path, *, spare: bool = False) -> None:
 
 
 @contextmanager
-def bounded(store: Store, run: Path) -> Iterator[None]:
+def trimming_afterwards(store: Store, run: Path) -> Iterator[None]:
     """Apply ``keep`` to a run that the block executes, however it ends."""
     try:
         yield

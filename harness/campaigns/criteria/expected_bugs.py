@@ -32,7 +32,7 @@ class Hunt(msgspec.Struct):
     """Every run that failed as expected did so without its faults too."""
 
 
-def hunts(entries: Iterable[Entry]) -> list[Hunt]:
+def expected_failure_results(entries: Iterable[Entry]) -> list[Hunt]:
     """Return one result for each matrix cell that is expected to fail, in plan order."""
     cells: dict[int, list[Entry]] = {}
     for entry in sorted(entries, key=lambda entry: entry.number):

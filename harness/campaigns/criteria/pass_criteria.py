@@ -14,7 +14,7 @@ import msgspec
 
 from checkers.formatting import plural
 from harness.campaigns.criteria.conclusion import MET, NOT_MET, Conclusion, conclude
-from harness.campaigns.criteria.expected_bugs import describe, hunts
+from harness.campaigns.criteria.expected_bugs import describe, expected_failure_results
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.results.journal_entry import Entry, Figures, figures
 from harness.campaigns.results.recurrence import Recurrence
@@ -138,7 +138,7 @@ def judge(
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
     known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
-    hunt's short runs. Each inconclusive one of the ``limitations`` becomes a criterion that is not met.
+    hunt's short runs. Each limitation that makes the result inconclusive becomes a criterion that is not met.
     ``is_partial`` says that only some of the campaign's groups were selected.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
@@ -168,8 +168,8 @@ def judge(
             text = f"no run measured {key}: {why}; remove `{key}` from the pass criteria if that is intended"
             checklist.add(f"{key} measured", text, met=False, code=UNKNOWN)
     _check_known_failures(gate, known, checklist)
-    for expected in hunts(entries):
-        checklist.add(f"{expected.name} caught", describe(expected), met=expected.caught, code=INVALID)
+    for cell in expected_failure_results(entries):
+        checklist.add(f"{cell.name} caught", describe(cell), met=cell.caught, code=INVALID)
     for limitation in having(limitations, Effect.INCONCLUSIVE):
         checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
     if not entries and not has_short_runs:
@@ -378,8 +378,8 @@ def _unmeasured_criteria(
 ) -> dict[str, str]:
     """Return the criteria that are set but that no run measured, each with the reason.
 
-    ``entries`` are the runs that are expected to be valid. If only some groups were selected, a criterion about
-    runs or faults of a kind that is absent is taken to be meant for the other groups.
+    ``entries`` are the runs that are expected to be valid. If only some groups were selected (``is_partial``), they
+    may lack the runs or faults that a criterion needs. Such a criterion is left out, as other groups may measure it.
     """
     defaults = Gate()
     stated = [key for key in Gate.__struct_fields__ if getattr(gate, key) != getattr(defaults, key)]
@@ -410,9 +410,9 @@ def _unmeasured_criteria(
 def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _Checklist) -> None:
     """Check the reruns of those known failures that this campaign covers."""
     covered = [failure for failure in known if failure.counts]
-    earlier = [failure for failure in covered if failure.state != "new"]
-    if earlier:
-        recurred = [failure for failure in earlier if failure.state == "again"]
+    known_before = [failure for failure in covered if failure.state != "new"]
+    if known_before:
+        recurred = [failure for failure in known_before if failure.state == "again"]
         checklist.add(
             "known failures that show again",
             f"known failures that recurred: {len(recurred)} (maximum {gate.invalid})",

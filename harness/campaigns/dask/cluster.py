@@ -282,7 +282,7 @@ class DaskCluster:
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
 
-    def ended(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
         """Return a finished job's outcome, after saving the worker's files and an HTML report in ``job.folder``."""
         response: RunResponse = self.result(future)
         self._compare("a newly joined worker", response.build)

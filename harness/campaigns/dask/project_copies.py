@@ -248,9 +248,9 @@ class CopyPool:
     def begin(self, job: Job | Batch) -> Future[Any]:
         return self._submit([Task(job)], 1) or self._local.begin(job)
 
-    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         if future not in self._remote:
-            return self._local.ended(job, future)
+            return self._local.result_of(job, future)
         [outcome] = self._outcomes([job], future)
         return outcome if isinstance(job, Batch) else with_report(job, outcome)
 

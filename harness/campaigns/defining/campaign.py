@@ -122,7 +122,7 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
 
 class _Criteria(msgspec.Struct):
-    """The key ``criteria`` of a campaign file, which is decoded by itself so that errors name it."""
+    """Decodes the key ``criteria`` separately, so that error messages say ``criteria`` and not ``gate``."""
 
     criteria: Gate
 
@@ -152,7 +152,7 @@ class Planned(msgspec.Struct, frozen=True):
     setting: str = ""
     """The run's cell differs from the other cells of the matrix in these settings."""
     rows: dict[str, str] = {}
-    """The run may inject the faults of these rows of the campaign's ``table``."""
+    """The run belongs to these rows of the campaign's ``table``. Each row's label maps to its fault."""
     recipe: str = ""
     """If a hunt generated the run, this names the kind of run."""
 
@@ -360,7 +360,7 @@ def _expand_matrix(matrix: dict[str, Any], key_path: str, source: str) -> list[d
     """Validate a matrix, and return every combination of its values."""
     location = f"{source}: {key_path}"
     check_keys(matrix, (*_SPEC_FIELDS, *FIXED), _KEYS_BY_SECTION, location)
-    combinations = 1
+    combination_count = 1
     for name, values in matrix.items():
         if not isinstance(values, list):
             raise UsageError(f"{location}.{name}: expected a list of values, got {values!r}")
@@ -372,8 +372,8 @@ def _expand_matrix(matrix: dict[str, Any], key_path: str, source: str) -> list[d
                     f"{location}.{name}: expected a list of lists, one for each cell, got {value!r} in it"
                 )
             _check_fields({name: value}, key_path, source)
-        combinations *= len(values)
-        if combinations > RUNS_MAX:
+        combination_count *= len(values)
+        if combination_count > RUNS_MAX:
             raise UsageError(f"{location}: more than {RUNS_MAX} combinations")
     return [dict(zip(matrix, values, strict=True)) for values in product(*matrix.values())]
 
@@ -471,10 +471,10 @@ def _cell_fields(
 
 
 def _resolve_spec(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
-    """Fill in the defaults of a cell's runs. Return their settings and their system, or None if it cannot load."""
+    """Fill in the defaults of a cell's runs. Return their spec and their system (None if it cannot load)."""
     spec = decode(with_lists(fields), RunSpec, source, _allowed_at)
     try:
-        under_test(spec)
+        under_test(spec)  # This loads the system.
     except UsageError:  # Checking the plan reports this later, with the name of the group.
         return spec, None
     if expect == "valid":

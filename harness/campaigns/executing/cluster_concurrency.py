@@ -90,7 +90,7 @@ def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
     if entry.verdict != "invalid" or use is None or use.starved < STARVED:
         return False
 
-    # A rerun may miss the moment at which a sweep crashed a node that then could not restart.
+    # A node could not restart after a sweep crashed it. That counts at once, as a rerun may miss the crash point.
     is_sweep = any(name in SWEEPS for name in spec.nemesis)
     if is_sweep and "startup:panic" in entry.anomalies:
         return False
@@ -103,7 +103,7 @@ def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
     if entry.overdue_s > explainable_delay_s:
         return False
 
-    # An application's drivers and ``eventually`` checks have so long to pass that only an overload can fail them.
+    # An application's drivers and ``eventually`` checks have generous timeouts, which only an overload can exceed.
     if spec.drivers and under_test(spec).is_application and not is_overloaded(use):
         return False
     doubted_checks = spec.eventually if is_overloaded(use) else ()
@@ -128,7 +128,7 @@ def overdue_s(results: Iterable[Result]) -> float:
 
 
 def separate_failures(failures: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
-    """Return a run's worst failure, and those further ones that neither it nor a lack of CPU may explain."""
+    """Return a run's worst failure, then its others, except those that the worst or a lack of CPU may explain."""
     if not failures:
         return []
     worst, *others = failures
@@ -162,8 +162,10 @@ def is_timing(signature: str, eventually: Iterable[str], recorded: Container[str
     It can if the anomaly is the failure of one of the checks in ``eventually``, or if its checker declares so.
     ``recorded`` is the run's ``Entry.timing``. Without it, only the declarations of built-in checkers are known.
     """
-    of_checks = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
-    return signature in of_checks or signature in recorded or declared.of_signature(signature).is_timing
+    check_signatures = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
+    if signature in check_signatures or signature in recorded:
+        return True
+    return declared.of_signature(signature).is_timing
 
 
 class SideBySide:
@@ -186,7 +188,7 @@ class SideBySide:
         """The runs are spread over this many machines."""
         self.guests = 0
         """Other users of this machine are running this many clusters, which count against the limit."""
-        self._stated = clusters
+        self._stated_limit = clusters
         self._ceiling = most
         """The limit never exceeds this. Failed starts lower it."""
         self._original_ceiling = most
@@ -220,12 +222,12 @@ class SideBySide:
     @property
     def limit(self) -> int:
         """How many clusters may run at once, on all machines together."""
-        if self._stated is not None or not self._uses:
-            return min(self._ceiling, self._stated or 1)
+        if self._stated_limit is not None or not self._uses:
+            return min(self._ceiling, self._stated_limit or 1)
         fitting = self._fitting_on_idle_machine()
         clusters = max(1, math.ceil(self._share_left_by_other_work(fitting) * fitting))
-        without_verdicts = clusters * sum(self._spoiled) // RECENT
-        per_machine = max(1, clusters - without_verdicts)
+        spoiled_clusters = clusters * sum(self._spoiled) // RECENT
+        per_machine = max(1, clusters - spoiled_clusters)
         return min(self._ceiling, per_machine * self.machines)
 
     @property
@@ -237,9 +239,10 @@ class SideBySide:
         return min(by_cpu, by_memory)
 
     def _fitting_on_idle_machine(self) -> int:
+        """Return how many clusters fit: by their resources, and by a ramp that rises with each measured run."""
         ramp = CLUSTERS_PER_CPU_AT_FIRST * self._cores + CLUSTERS_ADDED_PER_RUN * self._measured_runs
-        usual_clusters = min(ramp, CLUSTERS_PER_CPU_MAX * self._cores)
-        by_ramp = int(usual_clusters / self._relative_size)
+        usual_size_clusters = min(ramp, CLUSTERS_PER_CPU_MAX * self._cores)
+        by_ramp = int(usual_size_clusters / self._relative_size)
         return min(self.by_resources, by_ramp)
 
     def _share_left_by_other_work(self, fitting: int) -> float:
@@ -277,7 +280,7 @@ class SideBySide:
     def in_words(self) -> str:
         """Say how many clusters run at once, and what one uses."""
         pace = "one cluster at a time" if self.limit == 1 else f"{self.limit} clusters at once"
-        if self._stated is not None or self._ceiling == 1 or not self._uses:
+        if self._stated_limit is not None or self._ceiling == 1 or not self._uses:
             return pace
         use = self._uses[-1]
         idle = "" if use.idle is None else f", with {use.idle:.1f} CPUs idle"
@@ -308,6 +311,7 @@ class SideBySide:
         """Register a job's cluster. Return the seconds that it must wait, so that one per CPU starts at a time."""
         wait_s = self.wait_s()
         is_shared = bool(self._running)
+        # If the new cluster shares the machine, then so do all the running ones.
         self._running = dict.fromkeys([*self._running, name], is_shared)
         if is_saturating:
             self._saturating.add(name)
@@ -329,7 +333,7 @@ class SideBySide:
 
     def end(self, name: str, use: Use | None = None) -> bool:
         """Note that a cluster has ended, and return whether another one ran at the same time."""
-        if use is not None and self._stated is None:
+        if use is not None and self._stated_limit is None:
             self._uses.append(use)
             self._measured_runs += 1
             if use.idle is not None and name not in self._beside_saturating:
@@ -341,7 +345,10 @@ class SideBySide:
         return self._running.pop(name, False)
 
     def halve(self, name: str) -> bool:
-        """Halve the limit because of the job ``name``, unless it began under a higher one. Return whether it fell."""
+        """Halve the limit because the job ``name`` failed to start, and return whether the limit fell.
+
+        A job that began before the last halving is ignored.
+        """
         if name in self._begun_before_halving:
             self._begun_before_halving.remove(name)
             return False
@@ -351,7 +358,7 @@ class SideBySide:
         return self.limit < limit_before
 
     def recover(self, name: str, clusters: int = 1) -> None:
-        """Give back some ``clusters`` that ``halve`` took, unless the job ``name`` began before it took them."""
+        """Raise a halved limit by ``clusters``, unless the job ``name`` began before the last halving."""
         if name not in self._begun_before_halving:
             self._ceiling = min(self._original_ceiling, self._ceiling + clusters)
         self._begun_before_halving.discard(name)

@@ -80,8 +80,10 @@ def standalone_job(
     spec: RunSpec, parent: Path, name: str, *, delay_s: float = 0.0, within_s: float = math.inf
 ) -> Job:
     """Return the job of a run that belongs to no campaign. It keeps all its files in ``parent / name``."""
-    planned = Planned(0, 0, "", "valid", spec)
-    return Job(planned, str(parent / name), name, "all", delay_s=delay_s, within_s=within_s)
+    planned = Planned(number=0, cell=0, group="", expect="valid", spec=spec)
+    return Job(
+        planned, folder=str(parent / name), relative=name, keep="all", delay_s=delay_s, within_s=within_s
+    )
 
 
 class Batch(msgspec.Struct, frozen=True):
@@ -125,7 +127,8 @@ def make_with_steps(job: Job, directory: Path) -> Entry | JobError:
         with suppress(SpentError, UsageError), within(job.limits):  # The verdict stands without the steps.
             record_steps(directory)
     is_planned = job.planned.number >= 0  # The reruns of known failures have negative numbers.
-    if entry.standing == "expected" and is_planned and has_faults(job.spec):
+    failed_as_expected = entry.standing == "expected"
+    if failed_as_expected and is_planned and has_faults(job.spec):
         entry.control = _execute_control(job, directory / CONTROL)
     return entry
 
@@ -164,10 +167,10 @@ def make(job: Job, directory: Path) -> Entry:
     else:
         cut_off.sleep(job.delay_s if spec.traits.can_starve else 0.0)
         campaign_directory = Path(job.folder.removesuffix(job.relative))
-        points_file = tally_file(campaign_directory, spec.system)
+        crash_points_file = tally_file(campaign_directory, spec.system)
         cpu_before_s = reaped_cpu_s()
         with _late_start_error_as_usage_error(directory):
-            outcome = execute(spec, directory, report=False, points_file=points_file)
+            outcome = execute(spec, directory, report=False, points_file=crash_points_file)
         entry.use = _whole_use(outcome, reaped_cpu_s() - cpu_before_s)
     fill_entry(entry, spec, outcome, directory)
     if spec.simulated:
@@ -176,7 +179,7 @@ def make(job: Job, directory: Path) -> Entry:
         entry.trace_sha256 = checksums.get("trace.jsonl", "")
     if entry.verdict == "valid" and job.keep != "all":
         _delete_large_files(spec, directory)
-        entry.kept = not spec.simulated
+        entry.kept = not spec.simulated  # A run on a real cluster still has its history and trace.
     return entry
 
 
@@ -236,7 +239,7 @@ def _whole_use(outcome: Outcome, children_cpu_s: float) -> Use | None:
 def _delete_large_files(spec: RunSpec, directory: Path) -> None:
     """Delete the large files of a valid run. Only a simulated run loses its history, which a replay can restore."""
     if spec.simulated:
-        for name in (*DROPPED, TWIN):
+        for name in (*DROPPED, TWIN):  # These are the history, the trace and the history's cache.
             (directory / name).unlink(missing_ok=True)
     else:
         (directory / MESSAGES_FILE).unlink(missing_ok=True)
@@ -307,14 +310,14 @@ class WorkerPool(Protocol):
     def begin(self, job: Job | Batch) -> Future[Any]:
         """Submit a job to a worker."""
 
-    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
 
         Raises DiedError if the worker died, and UsageError if the pool has become unusable.
         """
 
 
-class Nearest:
+class RemoteOrLocalPool:
     """Sends each run on a real cluster to ``remote`` if one of its machines can execute it, else to ``local``."""
 
     def __init__(self, remote: WorkerPool, local: WorkerPool) -> None:
@@ -332,13 +335,13 @@ class Nearest:
         self._pool_by_future[future] = pool
         return future
 
-    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         pool = self._pool_by_future.pop(future)
-        return pool.ended(job, future)
+        return pool.result_of(job, future)
 
 
 def results(
-    pool: WorkerPool | Nearest,
+    pool: WorkerPool | RemoteOrLocalPool,
     next_job: Callable[[], Job | Batch | None],
     waiting: Callable[[], None] = lambda: None,
     machine: SharedMachine | None = None,
@@ -351,8 +354,9 @@ def results(
     If the jobs share a ``machine``, ``next_job`` is also called when a cluster becomes free there, and the iteration
     ends when the machine is closed.
     """
-    in_progress: dict[Future[Any], tuple[Job | Batch, int]] = {}
+    in_progress: dict[Future[Any], tuple[Job | Batch, int]] = {}  # Each job has its number of attempts.
     while machine is None or not machine.is_closed:
+        # A vacancy is a future that completes when another user of the machine frees a cluster.
         vacancies = [] if machine is None else [machine.vacancy()]
         capacity = pool.capacity()
         while len(in_progress) < capacity:
@@ -368,7 +372,7 @@ def results(
         for future in done.difference(vacancies):
             job, attempts = in_progress.pop(future)
             try:
-                result = pool.ended(job, future)
+                result = pool.result_of(job, future)
             except DiedError as error:
                 if attempts < TRIES:
                     in_progress[pool.begin(job)] = (job, attempts + 1)
@@ -379,5 +383,5 @@ def results(
 
 def results_by_name(pool: WorkerPool, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
     """Execute runs, at the same time if the pool has room, and return the result for each job's name."""
-    waiting = iter(jobs)
-    return {job.name: result for job, result in results(pool, lambda: next(waiting, None))}
+    remaining = iter(jobs)
+    return {job.name: result for job, result in results(pool, lambda: next(remaining, None))}

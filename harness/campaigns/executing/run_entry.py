@@ -63,7 +63,7 @@ def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directo
     """Describe the failure of an invalid run."""
     # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
     entry.anomalies = _signatures_in([result for result in results if result.verdict == "invalid"])
-    entry.sign = next(iter(signatures(results)), "")
+    entry.sign = next(iter(signatures(results)), "")  # The worst comes first.
     entry.is_liveness = is_late(entry.sign, results)
     entry.timing = timing_signatures(results)
 
@@ -85,7 +85,7 @@ def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directo
 def _add_coverage(entry: Entry, spec: RunSpec, results: Sequence[Result]) -> None:
     """Add what the checkers covered and measured."""
     entry.scope = CheckedScope.of(results)
-    if entry.scope.short_faults:
+    if entry.scope.short_faults:  # The faults were too short to check availability.
         entry.longer_faults = long_fault.remedy(looked_up(spec))
     accountability = coverage_of("accountability", results)
     entry.byzantine = accountability.get("told_to_lie", [])

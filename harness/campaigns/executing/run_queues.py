@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Iterable
 
-from harness.campaigns.criteria.expected_bugs import hunts
+from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.results.journal_entry import Entry
 
@@ -45,7 +45,7 @@ class RunQueue:
         if not self.expects_failure:
             return
         self._results.append(entry)
-        if all(expected.caught for expected in hunts(self._results)):
+        if all(cell.caught for cell in expected_failure_results(self._results)):
             self.waiting.clear()
 
 

@@ -23,7 +23,7 @@ from typing import Any, Self, TypeVar
 from harness.campaigns.executing.jobs import Batch, DiedError, Job, attempt
 from harness.live.cut_off import cut_off_when
 from harness.live.faults import lazyfs
-from harness.live.forking import ForkServer
+from harness.live.forking import Forked, ForkServer
 from harness.planning.spec import RunSpec
 from splitbrain_io.platforms import is_linux
 
@@ -52,7 +52,7 @@ class RunProcess:
         self._pipe = Connection(parent_end.detach())
         # This process closes its copy of the child's end. Otherwise the pipe would stay open when the child dies.
         with child_end:
-            self._process = _spawn(child_end) if server is None else server.fork([], {}, child_end.fileno())
+            self._process = _spawn(child_end) if server is None else _fork(server, child_end)
 
     @property
     def alive(self) -> bool:
@@ -82,6 +82,11 @@ class RunProcess:
     def interrupt(self) -> None:
         """Terminate the process; a ``call`` pending in another thread fails."""
         self._process.terminate()
+
+
+def _fork(server: ForkServer, pipe: socket.socket) -> Forked:
+    """Fork a worker that runs ``main``. The server appends the ``passed`` descriptor to the arguments."""
+    return server.fork(arguments=[], streams={}, passed=pipe.fileno())
 
 
 def _spawn(pipe: socket.socket) -> subprocess.Popen[bytes]:
@@ -158,7 +163,10 @@ def warm_server() -> ForkServer:
 
 
 class LocalPool:
-    """A local worker pool that executes up to ``runs`` runs concurrently. Pools may share a ``warm_server``."""
+    """A ``WorkerPool`` of local processes, which executes up to ``runs`` runs concurrently.
+
+    Pools may share a ``warm_server``. The server counts its users, and stops when the last one exits.
+    """
 
     def __init__(self, runs: int, server: ForkServer | None = None) -> None:
         self._runs = runs
@@ -193,7 +201,7 @@ class LocalPool:
     def begin(self, job: Job | Batch) -> Future[Any]:
         return self._threads.submit(self._processes.call, _attempt_in_worker, job)
 
-    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         del job
         return future.result()
 

@@ -12,10 +12,10 @@ from harness.diagnosis.identity import Identity
 
 
 class Distinct(NamedTuple):
-    """A failure, and the runs that show it. If it is the worst failure of some runs, those come first."""
+    """One failure, and the runs that show it. Runs that have no worse failure are listed first."""
 
     forms: list[Identity]
-    """For each of the ``runs``, this has the form in which it shows the failure."""
+    """The failure's details can differ between runs. ``forms[i]`` is its identity in ``runs[i]``."""
     runs: list[Entry]
 
     @property
@@ -24,9 +24,10 @@ class Distinct(NamedTuple):
 
     @property
     def example(self) -> Entry:
-        """The entry of its first run, as if that had no other failure."""
+        """The entry of the first run, without that run's other failures."""
         run = self.runs[0]
         if not run.identities:
+            # The entry has only the signature of one failure, as after a simulated run.
             return run
         return replace(run, sign=self.identity.sign, identities=[self.identity])
 

@@ -43,10 +43,10 @@ from harness.shrinking.search import as_played, shrunk_directory
 from harness.storage.shrunk import read_shrunk
 from harness.storage.store import RUN_FILE, Store, slug, write_atomic
 
-PLACE = "known"
+KNOWN_DIRECTORY = "known"
 """This names the store's directory of known failures, and the group and directory of their reruns in a campaign."""
 KNOWN_FILE = "known.json"
-FIRST = -1_000_000
+FIRST_RERUN_NUMBER = -1_000_000
 """The number of the first run that tries a known failure. The next ones count downwards: -1,000,001 and so on."""
 KNOWN_MAX = 20
 """This many failures of one system are kept. Those that no longer recur are dropped first, then the oldest."""
@@ -68,7 +68,7 @@ class Known(msgspec.Struct, kw_only=True):
 
     @property
     def failure(self) -> Identity:
-        """What tells it from other failures. One that an earlier release stored matches all with its signature."""
+        """The failure's identity. Earlier releases stored only a signature, which matches any failure that has it."""
         return self.identity or Identity(self.sign)
 
 
@@ -85,18 +85,21 @@ def _title(spec: RunSpec) -> str:
 
 
 def _system_title(system: str, bug: str | None, programs: Container[str] = ()) -> str:
-    """Name a system by its file name, unless it already is the campaign's name for one of its ``programs``."""
+    """Return a system's name with its planted bug. A path is cut to its file name, unless it is in ``programs``."""
     name = system if system in programs else Path(system).name
     return f"{name} with {bug}" if bug else name
 
 
 def _directory_for(store: Store, spec: RunSpec, identity: Identity) -> tuple[Path, KnownFailure | None]:
-    """Return the directory for a failure, and the failure that is already in it. Other settings get a new one."""
-    taken = {store.root / PLACE / failure.name: failure for failure in failures(store)}
+    """Return the directory for a failure, and the failure that is already stored there, if any.
+
+    The same failure under other settings gets a directory of its own.
+    """
+    taken = {store.root / KNOWN_DIRECTORY / failure.name: failure for failure in failures(store)}
     for directory, failure in taken.items():
         if failure.known.failure.matches(identity) and _same_subject(spec, failure.spec):
             return directory, failure
-    preferred = store.root / PLACE / slug(_title(spec)) / slug(identity.sign)
+    preferred = store.root / KNOWN_DIRECTORY / slug(_title(spec)) / slug(identity.sign)
     directory = preferred
     suffix = 1
     while directory in taken:
@@ -107,7 +110,7 @@ def _directory_for(store: Store, spec: RunSpec, identity: Identity) -> tuple[Pat
 
 def failures(store: Store) -> Iterator[KnownFailure]:
     """Yield the failures that earlier campaigns saved in ``store``, skipping unreadable ones."""
-    root = store.root / PLACE
+    root = store.root / KNOWN_DIRECTORY
     for path in sorted(root.glob(f"*/*/{KNOWN_FILE}")):
         with suppress(OSError, msgspec.MsgspecError, UsageError):
             known = msgspec.json.decode(path.read_bytes(), type=Known)
@@ -120,7 +123,7 @@ def drop(store: Store, name: str) -> None:
     names = [failure.name for failure in failures(store)]
     if name not in names:
         raise UsageError(f"known: there is no known failure named {name!r}{nearest(name, names)}")
-    shutil.rmtree(store.root / PLACE / name)
+    shutil.rmtree(store.root / KNOWN_DIRECTORY / name)
 
 
 def same_system(one: RunSpec, other: RunSpec) -> bool:
@@ -128,10 +131,11 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
     return all(getattr(one, field) == getattr(other, field) for field in fields)
 
 
-def asks(spec: RunSpec, failure: RunSpec) -> bool:
+def covers(spec: RunSpec, failure: RunSpec) -> bool:
     """Return whether ``spec`` has ``failure``'s system and workload, and its fault types, checkers and options."""
-    shrinkable = tuple(f"workload.{name}=" for name in KEY_OPTIONS)
-    required_options = {option for option in settings(failure) if not option.startswith(shrinkable)}
+    # Shrinking lowers the number of keys, so these options need not match.
+    key_count_prefixes = tuple(f"workload.{name}=" for name in KEY_OPTIONS)
+    required_options = {option for option in settings(failure) if not option.startswith(key_count_prefixes)}
     return (
         same_system(spec, failure)
         and spec.workload == failure.workload
@@ -142,6 +146,7 @@ def asks(spec: RunSpec, failure: RunSpec) -> bool:
 
 
 def families(spec: RunSpec) -> set[str]:
+    """Return the fault types of a run, such as ``kill`` for ``kill:leader``."""
     return {name.partition(":")[0] for name in spec.disturbances()}
 
 
@@ -155,7 +160,7 @@ def settings(spec: RunSpec) -> Iterator[str]:
 
 
 def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[KnownFailure]:
-    """Return the known failures whose settings and, unless simulated, environment some run in ``specs`` has."""
+    """Return the known failures that a campaign with these ``specs`` should rerun."""
     known = list(failures(store))
     if not known:
         return []
@@ -170,12 +175,13 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[KnownFailure]:
 
 
 def _can_rerun(spec: RunSpec, failure: RunSpec) -> bool:
-    theirs = _config(failure)
-    return (
-        _same_subject(spec, failure)
-        and (failure.simulated or failure.env == spec.env)
-        and all(theirs.get(name, value) == value for name, value in _config(spec).items())
-    )
+    """Return whether ``spec`` has the system and settings of ``failure``, and its environment if that is real."""
+    if not _same_subject(spec, failure):
+        return False
+    if not failure.simulated and failure.env != spec.env:
+        return False
+    failure_config = _config(failure)
+    return all(failure_config.get(name, value) == value for name, value in _config(spec).items())
 
 
 def _same_subject(one: RunSpec, other: RunSpec) -> bool:
@@ -197,13 +203,13 @@ def _attempts(spec: RunSpec) -> int:
     return 1 if spec.simulated else REPEATS
 
 
-def tries(known: Sequence[KnownFailure]) -> list[Planned]:
+def plan_reruns(known: Sequence[KnownFailure]) -> list[Planned]:
     """Plan the runs that try to reproduce known failures. Once one reproduces, its other attempts are skipped."""
     return [
         Planned(
-            number=FIRST - REPEATS * index - repeat,
+            number=FIRST_RERUN_NUMBER - REPEATS * index - repeat,
             cell=_rerun_cell(index),
-            group=PLACE,
+            group=KNOWN_DIRECTORY,
             expect="invalid",
             spec=attempt(failure.spec, repeat),
             signs=[failure.known.sign],
@@ -226,25 +232,27 @@ def recurrences(
     now: str,
     programs: Mapping[str, str] = {},
 ) -> list[Recurrence]:
-    """Return each known failure's status, from its attempts in ``entries``, then the new failures in ``runs``.
+    """Return the status of each known failure, followed by a status for each new failure.
 
-    ``programs`` has the campaign's name for each ``bin``.
+    ``entries`` are the reruns of the known failures, and ``runs`` are the campaign's own runs. ``programs`` has the
+    campaign's name for each ``bin``.
     """
     reruns_by_cell: dict[int, list[Entry]] = {}
     for entry in entries:
         reruns_by_cell.setdefault(entry.cell, []).append(entry)
-    kinds = _kinds(runs)
+    kinds = _distinct_per_system(runs)
     new_kinds = list(kinds)
     statuses = []
     for index, failure in enumerate(known):
         reruns = reruns_by_cell.get(_rerun_cell(index), [])
-        reproducing = [rerun for rerun in reruns if rerun.caught and not _shows_another(rerun, failure)]
-        masking = [rerun for rerun in reruns if rerun.caught and _shows_another(rerun, failure)]
+        reproducing = [rerun for rerun in reruns if rerun.caught and not _shows_other_failure(rerun, failure)]
+        # A rerun that fails in another way may hide the known failure, which then cannot be called gone.
+        masking = [rerun for rerun in reruns if rerun.caught and _shows_other_failure(rerun, failure)]
         system = programs.get(failure.spec.bin or "") or failure.spec.bin or failure.spec.system
         title = _system_title(system, failure.spec.bug, programs.values())
         same_kinds = [kind for kind in kinds if _is_known(kind, failure, title, programs.values())]
         new_kinds = [kind for kind in new_kinds if kind not in same_kinds]
-        showing = [*reproducing, *(kind.example for kind in same_kinds)]
+        runs_showing_it = [*reproducing, *(kind.example for kind in same_kinds)]
         status = Recurrence(
             state="again",
             name=failure.name,
@@ -254,7 +262,7 @@ def recurrences(
             workload=failure.spec.workload,
             since=failure.known.found,
             counts=is_covered(failure.spec),
-            folder=showing[0].folder if showing else "",
+            folder=runs_showing_it[0].folder if runs_showing_it else "",
         )
         if not status.folder:
             was_checked = any(not rerun.has_error for rerun in reruns)
@@ -267,7 +275,7 @@ def recurrences(
     return [*statuses, *(_new_recurrence(kind.example, programs.values()) for kind in new_kinds)]
 
 
-def _shows_another(rerun: Entry, failure: KnownFailure) -> bool:
+def _shows_other_failure(rerun: Entry, failure: KnownFailure) -> bool:
     """Return whether a rerun has the anomaly of a known failure, but with other requests or another error."""
     known = failure.known
     return any(known.sign in shown.signs and shown.contradicts(known.failure) for shown in rerun.failures)
@@ -291,18 +299,18 @@ def _new_recurrence(run: Entry, programs: Container[str]) -> Recurrence:
     )
 
 
-def _kinds(runs: Iterable[Entry]) -> list[Distinct]:
+def _distinct_per_system(runs: Iterable[Entry]) -> list[Distinct]:
     """Return the distinct unexpected failures of each system."""
     by_system: dict[tuple[str, str | None], list[Entry]] = {}
     for run in runs:
         if run.standing == "invalid":
             by_system.setdefault((run.system, run.bug), []).append(run)
-    return [kind for failed in by_system.values() for kind in distinct(failed)]
+    return [kind for failed_runs in by_system.values() for kind in distinct(failed_runs)]
 
 
 def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
     """Return a run for each distinct unexpected failure. Its entry names only that failure."""
-    return [kind.example for kind in _kinds(runs)]
+    return [kind.example for kind in _distinct_per_system(runs)]
 
 
 def remember(
@@ -316,14 +324,15 @@ def remember(
             continue
         if status.state == "gone":
             failure.known.gone = status.since
-        elif status.folder.startswith(f"{PLACE}/"):
+        elif status.folder.startswith(f"{KNOWN_DIRECTORY}/"):  # Its stored reproducer still works.
             failure.known.gone = ""
         else:
             # Only a planned run showed it. Marking the stored reproducer as gone lets that run replace it below.
             failure.known.gone = now
-        write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
+        known_file = store.root / KNOWN_DIRECTORY / failure.name / KNOWN_FILE
+        write_atomic(known_file, msgspec.json.encode(failure.known))
     found = [(campaign / run.folder, run.failures[0]) for run in first_of_each_kind(runs)]
-    # Those that shrinking met come last, so that a minimized run of the same failure is preferred.
+    # Shrinking may have met further failures. They come last, so that a minimized run of the same one is preferred.
     found += [other for directory, _ in found for other in other_failures(directory)]
     for directory, identity in found:
         with suppress(OSError, UsageError):  # skip runs whose files were deleted
@@ -333,8 +342,10 @@ def remember(
 def _store_failure(store: Store, run: Path, identity: Identity, now: str) -> None:
     smallest = shrunk_directory(run, identity)
     shrunk = read_shrunk(smallest)
-    source, signature = (run, identity.sign) if shrunk is None else (smallest, shrunk.sign)
-    spec = as_played(load_spec(source)[0], source)
+    source = run if shrunk is None else smallest
+    signature = identity.sign if shrunk is None else shrunk.sign
+    stored_spec, _ = load_spec(source)
+    spec = as_played(stored_spec, source)  # It gets the recorded schedule in place of random faults.
     directory, old = _directory_for(store, spec, identity)
     if old is not None and not old.known.gone:
         return
@@ -348,8 +359,13 @@ def _store_failure(store: Store, run: Path, identity: Identity, now: str) -> Non
         directory / KNOWN_FILE,
         msgspec.json.encode(Known(sign=signature, found=found, repeats=repeats, identity=identity)),
     )
-    kept = [failure for failure in failures(store) if same_system(failure.spec, spec)]
-    kept.sort(key=lambda failure: (not failure.known.gone, failure.known.found))
-    excess = max(0, len(kept) - KNOWN_MAX)
-    for failure in kept[:excess]:
-        shutil.rmtree(store.root / PLACE / failure.name)
+    _drop_excess(store, spec)
+
+
+def _drop_excess(store: Store, spec: RunSpec) -> None:
+    """Keep at most ``KNOWN_MAX`` failures of a system. Drop those that are gone first, then the oldest."""
+    stored = [failure for failure in failures(store) if same_system(failure.spec, spec)]
+    stored.sort(key=lambda failure: (not failure.known.gone, failure.known.found))
+    excess = max(0, len(stored) - KNOWN_MAX)
+    for failure in stored[:excess]:
+        shutil.rmtree(store.root / KNOWN_DIRECTORY / failure.name)

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.failures.known_failures import FIRST
+from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
 from harness.campaigns.output.fault_table import Cell, FaultTable
 from harness.campaigns.output.time_left import TimeLeft
 from harness.campaigns.results.journal_entry import Entry
@@ -26,16 +26,16 @@ from splitbrain_io.progress import PREFIX, status_line
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 """Each verdict is shown in this colour."""
 TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
-"""Each standing is shown in this colour in the table of results."""
+"""Results have these colours in the table. A run that should fail is ``expected`` if it did, else ``missed``."""
 
 
 def _standing(entry: Entry) -> Standing:
     """Return how the line of progress counts a run.
 
-    The retry of a known failure is counted by its verdict, because the user hopes that it passes.
+    The rerun of a known failure is planned to fail, but the user hopes that it passes. It is counted by its verdict.
     """
-    is_retry = entry.number <= FIRST
-    return entry.verdict if is_retry else entry.standing
+    is_known_rerun = entry.number <= FIRST_RERUN_NUMBER
+    return entry.verdict if is_known_rerun else entry.standing
 
 
 def run_line(entry: Entry) -> str:
@@ -55,11 +55,12 @@ def run_line(entry: Entry) -> str:
 
 def surprising(entry: Entry) -> bool:
     """Return whether a run's outcome is unexpected, so that its line is shown at once."""
-    return entry.failed or (entry.expect == "valid" and entry.verdict != "valid")
+    has_internal_error = entry.failed
+    return has_internal_error or (entry.expect == "valid" and entry.verdict != "valid")
 
 
 def announce(entry: Entry, screen: Console) -> None:
-    """Show a failure as soon as it is found. A log needs that, as its job may be killed before the summary."""
+    """Show a failure at once with ``--verbose`` or in a CI log, since a CI job may be killed before the summary."""
     if is_verbose():
         say(run_line(entry), COLOURS[entry.verdict])
     elif not screen.is_terminal:
@@ -101,12 +102,13 @@ class CampaignProgress:
             detail(text)
 
     def finished(self, entry: Entry, remaining: int) -> None:
-        self.note("", ended=entry.folder)
+        self.note(text="", ended=entry.folder)
         self._done.add(_standing(entry))
         self._time_left.finished(entry)
         self._total = self._done.runs + remaining
         if is_verbose():
-            number = f"[{entry.number + 1}] " if entry.number >= 0 else ""
+            is_planned = entry.number >= 0  # Baselines and reruns of known failures have negative numbers.
+            number = f"[{entry.number + 1}] " if is_planned else ""
             say(f"{self._done.runs:>5}/{self._total} done  {number}{run_line(entry)}")
         elif entry.standing == "invalid" and entry.sign not in self._announced_signatures:
             self._announced_signatures.add(entry.sign)

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from harness.campaigns.criteria.conclusion import Conclusion, Criterion
-from harness.campaigns.criteria.expected_bugs import Hunt, hunts
+from harness.campaigns.criteria.expected_bugs import Hunt, expected_failure_results
 from harness.campaigns.defining.campaign import is_variant_of
 from harness.campaigns.results.journal_entry import Entry
 from splitbrain_io.english import count, listing
@@ -119,7 +119,7 @@ def _default_rows(run: Entry) -> dict[str, str]:
 def _table(
     runs: Sequence[Entry], by_column: Mapping[Column, Sequence[Entry]], conclusion: Conclusion | None
 ) -> FaultTable:
-    missed = {hunt.cell: hunt for hunt in hunts(runs) if not hunt.caught}
+    missed = {hunt.cell: hunt for hunt in expected_failure_results(runs) if not hunt.caught}
 
     def cell(label: str, of_column: Sequence[Entry]) -> Cell | None:
         own = [run for run in of_column if label in run.rows]

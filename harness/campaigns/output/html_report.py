@@ -41,7 +41,7 @@ BAR_FILL = 0.8
 WHY_MAX = 400
 """The reason for a run's verdict is shortened to this many characters."""
 MEANING_MAX = 200
-"""If a run's reason stands in for the meaning of a failure, it is shortened to this many characters."""
+"""A failure that has no description shows its run's reason instead, shortened to this many characters."""
 REWRITTEN_MAX = 5
 """For each signature, the reports of this many failed runs get a comparison with the logs of valid runs."""
 
@@ -173,7 +173,8 @@ def _report_link(campaign: Path, directory: str) -> str:
 
 def _run_rows(state: State, conclusion: Conclusion, campaign: Path) -> tuple[list[Row], list[Row]]:
     """Return a row for each run, and a row for each baseline run."""
-    caught_cells = {hunt.cell for hunt in state.hunts if hunt.caught}
+    # ``state.hunts`` has a result for each cell that is expected to fail.
+    caught_cells = {expected.cell for expected in state.hunts if expected.caught}
     violating = {directory for criterion in conclusion.unmet for directory in criterion.runs}
     rows = []
     for run in state.runs:
@@ -190,8 +191,8 @@ def _row(run: Entry, campaign: Path, *, expected: bool) -> Row:
 
 
 def _has_expected_verdict(run: Entry, caught_cells: AbstractSet[int]) -> bool:
-    """Return whether a run went as expected. One that is meant to fail did if any seed of its cell was caught."""
-    if run.failed:
+    """Return whether a run went as expected. If it is meant to fail, a failure of any seed of its cell suffices."""
+    if run.failed:  # The harness had an internal error.
         return False
     if run.expect == "invalid":
         return run.cell in caught_cells
@@ -278,6 +279,7 @@ def _failure_row(failure: Distinct, campaign: Path, short_failures: dict[str, in
     else:
         run_count = len(failure.runs)
 
+    # A run's worst failure and its second one are minimized into different directories.
     subdirectory = shrunk.FOLDER if is_worst_of_run else shrunk.SECOND
     minimized = f"{first_run.folder}/{subdirectory}"
     return {

@@ -65,20 +65,21 @@ def summary(
 ) -> str:
     """Return the Markdown summary of a campaign.
 
-    A hunt passes an ``overview``, whose lines replace the totals because they also count runs that have no entry.
+    Only a hunt passes an ``overview``. Its lines replace the totals of ``entries``, which lack most short runs.
     """
+    is_hunt = bool(overview)
     lines = _title(name, judgement)
     lines += _fault_table(entries, judgement.conclusion)
     lines += _totals(figures(entries), overview)
     criteria = [f"- {escaped(line)}" for line in judgement.lines]
-    if overview:
+    if is_hunt:
         lines += _section("Pass criteria", [*criteria, ""])
     else:
         lines += [*criteria, *_scope(entries, judgement), ""]
     if known:
         failures = [f"- {escaped(failure.line)}" for failure in known]
         lines += _section("Failures", [*failures, ""])
-    if overview:
+    if is_hunt:
         note = "The tables below cover all long runs and the first few short runs that failed."
         lines += _section("Long runs", [note, ""])
     lines += markdown_table(KIND_HEADINGS, kind_rows(entries))
@@ -170,7 +171,8 @@ def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
 
 def _needs_investigation(entry: Entry) -> bool:
     is_unexpected = entry.expect == "valid" and entry.verdict != "valid"
-    return is_unexpected or entry.failed
+    has_internal_error = entry.failed
+    return is_unexpected or has_internal_error
 
 
 def _failure_rows(entries: Sequence[Entry]) -> list[list[str]]:

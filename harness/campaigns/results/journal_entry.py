@@ -101,13 +101,13 @@ class Entry(msgspec.Struct, kw_only=True):
     anomalies: list[str] = []
     """The checkers found anomalies with these signatures."""
     timing: list[str] = []
-    """A slow machine can cause these of the ``anomalies``, as their checkers declare."""
+    """This lists the ``anomalies`` that a slow machine can cause, according to their checkers."""
     overdue_s: float = 0.0
     """On a real cluster, the worst outage outlasted the time allowed by this much."""
     sign: str = ""
     """This is the signature of the worst anomaly."""
     identities: list[Identity] = []
-    """A run on a real cluster showed these unrelated failures. The worst comes first."""
+    """A run on a real cluster showed these unrelated failures, worst first. ``failures`` works for every run."""
     meaning: str = ""
     """This says in words what the worst anomaly means. Entries of early releases lack it."""
     is_liveness: bool = False
@@ -119,7 +119,7 @@ class Entry(msgspec.Struct, kw_only=True):
     caught: bool = False
     """The run is invalid and, if ``wanted`` is not empty, shows at least one of its signatures."""
     caught_by: list[str] = []
-    """These of the ``anomalies`` were wanted. If ``wanted`` is empty, all of them count."""
+    """This lists the ``anomalies`` that are in ``wanted``, or all of them if ``wanted`` is empty."""
     control: Control | None = None
     """Only an expected failure under faults has a control run. Entries from before 0.9.0 have none."""
     operations: int = 0
@@ -308,8 +308,9 @@ def by_workload(entries: Iterable[Entry]) -> dict[str, WorkloadTotals]:
     totals: dict[str, WorkloadTotals] = {}
     for entry in entries:
         scope = entry.scope if entry.expect == "valid" else CheckedScope()
-        of_run = WorkloadTotals.of_run(entry.operations, entry.ok, scope, is_valid=entry.verdict == "valid")
-        totals.setdefault(entry.workload, WorkloadTotals()).add(of_run)
+        is_valid = entry.verdict == "valid"
+        run_totals = WorkloadTotals.of_run(entry.operations, entry.ok, scope, is_valid=is_valid)
+        totals.setdefault(entry.workload, WorkloadTotals()).add(run_totals)
     return totals
 
 
@@ -346,7 +347,10 @@ def recovery_s(results: Sequence[Result]) -> float | None:
             continue
         healed_ns = fault["stop_ns"]
         first_ok_ns = healed_ns + fault["first_ok_ms"] * NS_PER_MS
-        if any(other["start_ns"] <= first_ok_ns and other["stop_ns"] > healed_ns for other in faults):
+        overlaps_another = any(
+            other["start_ns"] <= first_ok_ns and other["stop_ns"] > healed_ns for other in faults
+        )
+        if overlaps_another:
             continue
         idle_ms = idle_ms_by_fault.get(str(fault.get("fault")), 0)
         took_s = (fault["first_ok_ms"] - idle_ms) / MS_PER_S

@@ -73,7 +73,7 @@ class ThreadPool:
     def begin(self, job: Job | Batch) -> Future[Any]:
         return self._threads.submit(attempt, job)
 
-    def ended(self, _: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, _: Job | Batch, future: Future[Any]) -> Any:
         return future.result()
 
 

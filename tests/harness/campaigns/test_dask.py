@@ -15,7 +15,7 @@ import pytest
 
 from harness.campaigns.dask import cluster as dask_cluster
 from harness.campaigns.dask import variables
-from harness.campaigns.executing.jobs import Batch, Nearest, results
+from harness.campaigns.executing.jobs import Batch, RemoteOrLocalPool, results
 from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.runner import read_journal, read_state
@@ -180,7 +180,7 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
         answers = iter([{"tcp://127.0.0.2:1": True}] * 2)
         monkeypatch.setattr(remote, "_abilities", lambda _: next(answers, {}))
         monkeypatch.setattr("harness.campaigns.executing.jobs.PATIENCE_S", 0.05)
-        outcomes = results(Nearest(remote, local), lambda: jobs.pop() if jobs else None)
+        outcomes = results(RemoteOrLocalPool(remote, local), lambda: jobs.pop() if jobs else None)
         assert [outcome for _, outcome in outcomes] == ["done"]
 
 

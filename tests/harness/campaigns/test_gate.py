@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaigns.criteria.expected_bugs import hunts
+from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.defining.campaign import load
 from harness.campaigns.output.display import run_line
@@ -179,7 +179,7 @@ def test_all_that_is_wanted_of_a_bug_must_be_seen() -> None:
     assert re.fullmatch(
         f"NOT MET: raft: {NO_ORDER} not found.*2 runs.*{NOT_DURABLE}.* seed 1.", "\n".join(half.lines)
     )
-    (hunted,) = hunts([by_history, by_trace])
+    (hunted,) = expected_failure_results([by_history, by_trace])
     assert hunted.caught
     assert hunted.seeds == {NO_ORDER: 2, NOT_DURABLE: 1}
 

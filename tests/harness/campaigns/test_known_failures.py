@@ -121,7 +121,7 @@ def test_the_gate_counts_what_the_campaign_asks_for(
 
 @pytest.mark.parametrize(("option", "counts"), [("keys", True), ("read_percent", False)])
 def test_a_failure_counts_although_shrinking_left_it_fewer_keys(option: str, counts: bool) -> None:
-    assert known.asks(RunSpec(), RunSpec(options={"workload": {option: 1}})) is counts
+    assert known.covers(RunSpec(), RunSpec(options={"workload": {option: 1}})) is counts
 
 
 def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,7 +152,7 @@ def test_their_number_is_bounded(call: Call, monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
 def test_a_failure_of_a_real_cluster_is_retried_even_if_it_was_never_shrunk(env: Any, attempts: int) -> None:
     failure = known.KnownFailure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
-    assert len(known.tries([failure])) == attempts
+    assert len(known.plan_reruns([failure])) == attempts
 
 
 def test_the_first_line_announces_every_run_that_is_counted(

@@ -64,7 +64,7 @@ class Deadly:
         future.set_result(None)
         return future
 
-    def ended(self, job: Job, future: Future[Any]) -> Any:
+    def result_of(self, job: Job, future: Future[Any]) -> Any:
         del future
         number = job.planned.number
         if self.left.get(number, 0):

@@ -187,7 +187,7 @@ class Workers(LocalPool):
         base_directories = [directory for directory in self.search_path if directory not in sys.path]
         return Task(job, partial(observed, base_directories), "base")
 
-    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         result, files = future.result()
         self.client_files[job.name] = files
         return result

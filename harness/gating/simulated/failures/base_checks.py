@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.failures.known_failures import FIRST
+from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.simulated.failures import correctness
@@ -81,7 +81,7 @@ class BaseChecks:
         run = None if hunter.new_failure is None else hunter.directory_of(hunter.new_failure)
         is_relaxed = run is not None and not _fails_own_checks(run)
         misfit = _misfit(run) if run and is_relaxed else ""
-        entries = (entry for entry in hunter.runner.entries.values() if entry.number > FIRST)
+        entries = (entry for entry in hunter.runner.entries.values() if entry.number > FIRST_RERUN_NUMBER)
         broken = next((entry.why for entry in entries if entry.failed or entry.refused), "")
         if misfit or (broken and not run):
             _add_misfit(answer, misfit or broken)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.defining.campaign import Limits
 from harness.campaigns.executing.jobs import Batch, Job
-from harness.campaigns.failures.known_failures import FIRST, of_systems, remember
+from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER, of_systems, remember
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
@@ -195,8 +195,8 @@ def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
 
 
 def _retries_known_failure(run_number: int) -> bool:
-    """Return whether a run retries a known failure. Such runs are numbered downwards from ``FIRST``."""
-    return run_number <= FIRST
+    """Return whether a run retries a known failure. Such runs are numbered downwards from ``FIRST_RERUN_NUMBER``."""
+    return run_number <= FIRST_RERUN_NUMBER
 
 
 def hunt(

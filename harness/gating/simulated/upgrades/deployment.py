@@ -130,7 +130,7 @@ def _run_upgrades(
             has_ended = bool(wait([running], timeout_s).done)
             if has_ended:
                 try:
-                    result = pool.ended(job, running)
+                    result = pool.result_of(job, running)
                 except DiedError as e:
                     result = JobError(str(e), "")
     if job is None:
