@@ -86,7 +86,7 @@ class Finding(msgspec.Struct, kw_only=True):
     cause: str = ""
     """Findings that the same crash, error or run explains have the same identifier here."""
     is_undecided: bool = False
-    """This is true for a failure if the gate could not decide whether the change introduced it."""
+    """This is true if the gate could not decide whether the change introduced the failure."""
     proof: str = ""
     """One sentence says why the change is blamed."""
     key: str = ""
@@ -211,7 +211,7 @@ def merge_by_cause(findings: Sequence[Finding]) -> list[Finding]:
             is_accepted = bool(finding.accepted)
             groups.setdefault((finding.cause, is_accepted), []).append(finding)
         else:
-            groups[index] = [finding]
+            groups[index] = [finding]  # Without a cause, it forms a group of its own.
     return [_merge(group) for group in groups.values()]
 
 
@@ -228,5 +228,5 @@ def _merge(group: Sequence[Finding]) -> Finding:
 
 def _severity(finding: Finding) -> tuple[bool, ...]:
     """Return a sort key that is greater for a more severe finding."""
-    is_unacceptable_failure = finding.stops and not finding.key
-    return finding.stops, is_unacceptable_failure, finding.is_undecided, finding.warns
+    cannot_be_accepted = finding.stops and not finding.key
+    return finding.stops, cannot_be_accepted, finding.is_undecided, finding.warns

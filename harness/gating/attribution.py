@@ -32,20 +32,20 @@ ALONE = (BASE, CHANGE)
 """These arms examine a failure of the change alone. In any sequence of arms, the last is the one that has failed."""
 UPGRADING = (BASE, CHANGE, MIXED)
 """These arms examine a failure of an upgrade, in which both versions ran together."""
-WORDS = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
+ARM_NAMES = {BASE: "the base", CHANGE: "the change", MIXED: "both versions together"}
 """A finding calls the arms by these names."""
-SURE = 0.005
-"""A failure is new if Fisher's test reaches this level, as it does with five failures against none."""
-SURE_OF_RISE = SURE / 4
+P_NEW = 0.005
+"""A failure is new if Fisher's test gives at most this p-value, as it does for five failures against none."""
+P_NEW_IF_BASE_FAILS = P_NEW / 4
 """This stricter level applies if the base has failed too, because every gate may then test the failure many times."""
-LEANING = 0.11
-"""At this level a failure looks more frequent, as do three against none. It is then neither old nor acceptable."""
+P_LOOKS_NEW = 0.11
+"""At this p-value, which three failures against none reach, a failure is too suspect to count as old or accepted."""
 ROUNDS_TO_CLEAR = 11
-"""A failure is dismissed if this many rounds pass. That happens to one with a rate of 30 % in 2 % of the cases."""
-CONSTANT_ROUNDS = 6
+"""A failure is dismissed if this many rounds pass. One that recurs in 30 % of runs has a 2 % chance of that."""
+ALWAYS_FAILS_ROUNDS = 6
 """If the base fails this many rounds and passes none, the change cannot be much worse."""
 ROUNDS_PER_PASS = 4
-"""Each round that the base passes adds this many to ``CONSTANT_ROUNDS``.
+"""Each round that the base passes adds this many to ``ALWAYS_FAILS_ROUNDS``.
 
 A base that fails half of its runs then seems to fail constantly in 3 % of the cases.
 """
@@ -78,13 +78,13 @@ class ObservedRun:
     """This is true if a lack of CPU time may explain all anomalies."""
     failures: Sequence[Identity] = ()
     is_checked: bool = False
-    """This is true if the checkers accepted the history, and a verdict lacks only because the run did too little."""
+    """This is true if the checkers accepted the history, and the run is unknown only because it did too little."""
     repeated_lines: frozenset[str] = frozenset()
     """Nodes kept logging these lines during the run's outage."""
 
     @property
     def counts(self) -> bool:
-        """Whether it is known to have failed or not, so that it counts in a comparison."""
+        """Whether the run counts in a comparison, which requires knowing whether it has failed."""
         return self.is_checked or not self.unknown
 
     @property
@@ -155,7 +155,7 @@ class RoundTally:
     def base_always_fails(self) -> bool:
         """Whether the base fails so often that the change cannot be much worse."""
         passes = self.rounds - self.failed[BASE]
-        return self.rounds >= CONSTANT_ROUNDS + ROUNDS_PER_PASS * passes
+        return self.rounds >= ALWAYS_FAILS_ROUNDS + ROUNDS_PER_PASS * passes
 
 
 @dataclass(eq=False)
@@ -192,7 +192,7 @@ class FailureCase:
         return list(failed_runs)
 
     def count(self, runs: Round, schedule: RoundTally) -> None:
-        """Count a round of one of the ``schedules``, unless it is open whether one of its runs has failed."""
+        """Count a round in the total and in ``schedule``. Skip it unless all its runs have a known outcome."""
         failed_arms = self.see(runs)
         if not all(run.counts for run in runs.values()):
             return
@@ -201,7 +201,7 @@ class FailureCase:
         for tally in (self.total, schedule):
             tally.rounds += 1
             tally.failed.update(failed_arms)
-        level = SURE_OF_RISE if self.total.failed[BASE] else SURE
+        level = P_NEW_IF_BASE_FAILS if self.total.failed[BASE] else P_NEW
         if self.is_more_frequent(self.failed_arm, level):
             self.is_new = True
 
@@ -223,12 +223,12 @@ class FailureCase:
     def looks_new(self) -> bool:
         """Whether the rounds so far speak against the failed arm, even if they prove nothing yet."""
         is_far_ahead = any(schedule.lead(self.failed_arm) > 1 / 2 for schedule in self.schedules)
-        return is_far_ahead or self.is_more_frequent(self.failed_arm, LEANING)
+        return is_far_ahead or self.is_more_frequent(self.failed_arm, P_LOOKS_NEW)
 
     @property
     def evidence(self) -> str:
         """A sentence that says how often each arm had the failure."""
-        counts = [f"{WORDS[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
+        counts = [f"{ARM_NAMES[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
         return f"Of {count(self.total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
 
 
@@ -269,7 +269,8 @@ class Experiment(ABC):
     ) -> list[FailureCase]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up.
 
-        ``same`` has exactly this run in the other arms. What the base fails there needs no repetition.
+        ``same`` maps the other arms to their results for exactly this run. A failure that the base has there
+        needs no repetition.
         The result is the first new case if there is one, and otherwise all cases that are worth a finding.
         """
         return self._compare_arms(run, arms, same, is_suspect=False)
@@ -337,7 +338,7 @@ class Experiment(ABC):
     def _rounds_needed(
         self, case: FailureCase, schedule: RoundTally, *, is_main: bool, is_suspect: bool
     ) -> int:
-        """Return how many rounds a schedule needs in all for one of its failures, given those that it has had."""
+        """Return the total number of rounds that a schedule needs for one failure, judging by its rounds so far."""
         limits = self.limits
         if case.looks_new and schedule.may_lean(case.failed_arm):
             return limits.if_leaning
@@ -366,6 +367,7 @@ class Experiment(ABC):
         self, main_cases: Sequence[FailureCase], side_effects: Sequence[FailureCase]
     ) -> list[FailureCase]:
         """Return the side effects that the base lacks, although it has the failures that would explain them."""
+        # A case has ``schedules`` once one of its rounds has been counted.
         main_cases_are_old = all(self.base_has(case.failure) and case.schedules for case in main_cases)
         if not main_cases_are_old:
             return []
@@ -406,6 +408,6 @@ class Experiment(ABC):
 
     def _change_fails_alone(self, case: FailureCase) -> bool:
         """Return whether a new failure needs no node of the base."""
-        if case.arms == ALONE or case.is_more_frequent(CHANGE, LEANING):
+        if case.arms == ALONE or case.is_more_frequent(CHANGE, P_LOOKS_NEW):
             return True
         return CHANGE in case.shown and not self.base_has(case.failure)

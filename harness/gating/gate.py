@@ -1,6 +1,7 @@
 """Finds the protocols that a change can affect, and asks the gate's questions about each within its time budget.
 
-The questions about a real system are in real/questions.py.
+A *subject* is a system that is tested on real clusters; its questions are in real/questions.py. The *host*, or
+*runtime*, is the program that runs a protocol as a real node.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from harness.gating.results.decision import (
     CORRECT,
     DEPLOYABLE,
     DIRECTORIES,
-    NOTICED,
+    EXERCISED,
     SLOWER,
     STATEMENTS,
     Section,
@@ -39,13 +40,13 @@ from harness.gating.results.decision import (
 from harness.gating.results.minimum_work import FIRST_TURN_SHARE, MinimumWork
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.coverage import guiding_values, required_cases, untested
-from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
+from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
 from harness.gating.simulated.failures import base_checks, correctness
 from harness.gating.simulated.mutation import selection
 from harness.gating.simulated.mutation.advice import has_invariants
 from harness.gating.simulated.upgrades import deployment
 from harness.gating.versions import acceptance, changed_code_in_base
-from harness.gating.versions.change import HOST, Change, is_ours
+from harness.gating.versions.change import HOST, Change, is_splitbrain_file
 from harness.gating.versions.dask_versions import Remote
 from harness.gating.versions.edits import Edit
 from harness.planning import versions
@@ -71,13 +72,13 @@ PROTOCOL_QUESTIONS = (CORRECT, CHECKED, DEPLOYABLE, SLOWER)
 
 @dataclass(frozen=True)
 class AffectedProtocol:
-    """A protocol and the edits that can affect it. Its host is the program that runs it as a real node."""
+    """A protocol and the edits that can affect it."""
 
     spec: RunSpec
     edits: list[Edit]
     """These edits are in code that a simulation runs."""
     host_changed: bool
-    """This is true if only real nodes can compare some edit: one to the host, or to code that both versions share."""
+    """This is true if an edit needs real nodes: it is in the host, or in a module that a simulation loads once."""
     is_new: bool = False
     """This is true if the base lacks the protocol's file."""
     host_edits: Sequence[Edit] = ()
@@ -112,7 +113,7 @@ def affected_protocols(change: Change, specs: Sequence[RunSpec]) -> Iterator[Aff
     for spec in specs:
         source = versions.source_of(spec)
         files = change.files_of(source)
-        if not is_ours(source):
+        if not is_splitbrain_file(source):
             changed_code_in_base.reject_copies(change, files)
         generator_inputs = changed_code_in_base.generator_inputs(change, files)
         edits = change.edits({*files, *generator_inputs})
@@ -170,7 +171,7 @@ class ChangeGate:
         """Some run has executed each of these changed statements."""
         self._node_edits: list[Edit] = []
         """These edits are in code that nodes run. Edits to checks and to planted bugs are left out."""
-        self._reach = Reach(self.ref)
+        self._exercise_evidence = ExerciseEvidence(self.ref)
         """This collects the evidence that the hunts exercised the change."""
         self._copies: Copies | None = None
         """With ``--dask``, these are the workers' copies of the current protocol."""
@@ -245,6 +246,7 @@ class ChangeGate:
             # The runs should reach each of these cases, such as both outcomes of a changed condition.
             wanted_cases = required_cases.of_change(self.change, node_edits)
         self._node_edits += [edit for edit in node_edits if edit not in self._node_edits]
+        # A trigger watches for one case during the runs.
         triggers = [case.trigger for case in wanted_cases if case.trigger]
         checks = self._base_checks_of(protocol)
         first_turn_s = self._budget_s * FIRST_TURN_SHARE
@@ -263,11 +265,12 @@ class ChangeGate:
             )
             self._has_new_failure = hunter.new_failure is not None
 
-            probes.profile([])  # Profiling would add to the measured costs.
+            probes.profile([])  # Stop profiling, which would add to the measured costs.
             self._ask_about_upgrades_and_costs(protocol)
             probes.profile(guiding_sites)
 
             left_s = deadline - time.monotonic()
+            # This time covers both turns and the hunt with the base's checks.
             hunting_s = max(first_turn_s + left_s, self._budget_s * HUNT_SHARE)
             checks_took_s = self._ask_about_checks(protocol, checks, hunting_s * BASE_CHECKS_SHARE)
             second_turn_s = hunting_s - checks_took_s - first_turn_s
@@ -282,8 +285,10 @@ class ChangeGate:
             sightings = probes.triggers.sightings()
 
         if self._can_still_pass() and not hunter.aborted:
-            compared = Compared(protocol.name, node_edits, wanted_cases, differing_runs(inquiry, hunter))
-            self._reach.add(compared, sightings)
+            compared = ProtocolComparison(
+                protocol.name, node_edits, wanted_cases, differing_runs(inquiry, hunter)
+            )
+            self._exercise_evidence.add(compared, sightings)
         has_unexecuted_statements = not self._executed.issuperset(changed_statements)
         if has_unexecuted_statements and not self._has_new_failure:
             self._executed |= _executed_by_import(protocol, self.change.root)
@@ -361,7 +366,7 @@ class ChangeGate:
         ``is_runtime_tested`` says that real clusters will test the edits to the host.
         """
         if not self._can_still_pass():
-            self._add(Section("", NOTICED, skipped.after_failure()))
+            self._add(Section("", EXERCISED, skipped.after_failure()))
             return
         all_edits = [edit for protocol in protocols for edit in protocol.edits]
         edits = list(dict.fromkeys(all_edits))
@@ -369,13 +374,13 @@ class ChangeGate:
             answer = untested.answer(
                 edits, self._executed, required=self.require_tested, risky=self._node_edits
             )
-            self._reach.add_to(answer, self._executed)
+            self._exercise_evidence.add_to(answer, self._executed)
         else:
             answer = skipped.not_simulated()
         if not is_runtime_tested:
             host_edits = [edit for protocol in protocols for edit in protocol.host_edits if edit not in edits]
             skipped.add_host_edits(answer, host_edits)
-        self._add(Section("", NOTICED, answer))
+        self._add(Section("", EXERCISED, answer))
 
     def _list_edited_checkers(self) -> None:
         """Report the edits to checkers in a change that affects no protocol."""

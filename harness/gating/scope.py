@@ -34,7 +34,7 @@ class GateScope:
     skipped: list[str] = field(default_factory=list)
     """If no real system is run because the changed files cannot affect one, these are the files."""
     builds: list[tuple[Order, Build]] = field(default_factory=list)
-    """Each build of a real system is listed with the order from which it was made."""
+    """Each build of a real system is listed with its ``Order``, the arguments with which it can be repeated."""
 
     @property
     def names(self) -> list[str]:
@@ -55,7 +55,7 @@ def scope_of(
     """Find out which of the systems differ from ``base``, and build both versions of the real ones.
 
     ``build`` is the command of ``--build``. ``outputs`` are the gate's own files, which are no part of the change.
-    ``note`` shows a line of progress. Raises UsageError.
+    ``choices`` has the user's options for real systems. ``note`` shows a line of progress. Raises UsageError.
     """
     simulated = [spec for spec in specs if spec.simulated]
     real = [spec for spec in specs if not spec.simulated]

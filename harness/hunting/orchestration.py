@@ -60,7 +60,7 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     jobs: int = 1
     """This many local workers execute simulated runs."""
     place: WorkerPool | None = None
-    """If this is set, its workers search instead of the local ones."""
+    """If this pool is set, its workers execute the runs instead of the local ones."""
     shrink: bool = True
     failures: Literal["first", "each kind"] = "each kind"
     """The hunt shrinks and returns either its first failure, or the first of each kind."""
@@ -200,7 +200,8 @@ def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Schedule
     prepared = replace(prepared, space=replace(space, stated=stated))
     if space.base.simulated:
         return SimulatedScheduler(prepared, request.base.seed, bounds, progress)
-    if space.turns:
+    is_application = bool(space.turns)  # Only an application has this list of faults on its services.
+    if is_application:
         return ApplicationScheduler(prepared, request.base.seed, bounds, progress)
     return RealScheduler(prepared, request.base.seed, bounds, progress)
 
@@ -215,7 +216,8 @@ def _collect_failures(
     left_s = max(0.0, request.left_s())
     time_s = min(wanted_s, left_s)
     # On a real cluster, shrinking needs the time to repeat a failed run at least once.
-    has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in runner.state.runs if run.sign)
+    failed_runs = [run for run in runner.state.runs if run.sign]
+    has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in failed_runs)
     if not (runs and request.shrink and has_time):
         results = [Minimized(run, runner.folder / run.folder) for run in runs]
         for failure in results:

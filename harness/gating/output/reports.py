@@ -17,7 +17,7 @@ from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary
 from harness.gating.output.summary import Point, actions, heading, worst_first
 from harness.gating.results import skipped
-from harness.gating.results.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
+from harness.gating.results.decision import ANNOTATIONS_MAX, EXERCISED, Decision, Section
 from harness.limitations import Effect, Limitation
 from harness.report import assets
 from harness.storage.store import write_atomic
@@ -149,12 +149,12 @@ def markdown(decision: Decision) -> str:
 
 
 def _markdown_point(decision: Decision, point: Point) -> Iterator[str]:
-    """Yield the text of a point. A finding that blocks the merge or has a failed run is shown in full."""
+    """Yield the text of a point. Its finding is shown in full if the merge is blocked, or if it has a failed run."""
     text = _markdown_text(summary.point_text(decision, point))
-    blocks_merge = bool(decision.deciding)
-    yield f"**{text}**\n" if blocks_merge else f"{text}\n"
+    is_merge_blocked = bool(decision.blocking_sections)
+    yield f"**{text}**\n" if is_merge_blocked else f"{text}\n"
     finding = point.finding
-    if finding is not None and (blocks_merge or finding.run):
+    if finding is not None and (is_merge_blocked or finding.run):
         yield from _markdown_finding(point.section, finding)
 
 
@@ -221,12 +221,13 @@ def _markdown_code(text: str) -> str:
 
 def github_annotations(decision: Decision) -> Iterator[str]:
     """Yield the workflow commands with which GitHub Actions shows findings at their lines, and limitations."""
-    exercise_warnings_left = ANNOTATIONS_MAX
+    coverage_annotations_left = ANNOTATIONS_MAX
     for section, finding in _findings_to_annotate(decision):
         annotations = _finding_annotations(section, finding)
-        if section.question == NOTICED and not finding.stops:
-            annotations = annotations[:exercise_warnings_left]
-            exercise_warnings_left -= len(annotations)
+        warns_of_coverage = section.question == EXERCISED and not finding.stops
+        if warns_of_coverage:
+            annotations = annotations[:coverage_annotations_left]
+            coverage_annotations_left -= len(annotations)
         yield from annotations
     for point in summary.points(decision):
         if point.limitation is not None:
@@ -343,9 +344,10 @@ def html(decision: Decision, directory: Path) -> str:
         return quote(os.fsencode(relative_path))
 
     asked = [section for section in decision.sections if not skipped.is_after_failure(section.answer)]
+    no_scripts = ()
     return assets.render(
         "gate.html.j2",
-        (),
+        no_scripts,
         decision=decision,
         link=link,
         asked=asked,

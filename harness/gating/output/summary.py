@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from harness.gating.answers import Finding
 from harness.gating.results import skipped
-from harness.gating.results.decision import CHECKED, DEPLOYABLE, NOTICED, SLOWER, TESTED, Decision, Section
+from harness.gating.results.decision import CHECKED, DEPLOYABLE, EXERCISED, SLOWER, TESTED, Decision, Section
 from harness.gating.results.minimum_work import MINUTES_MAX
 from harness.gating.versions import acceptance
 from harness.limitations import MINUTES, Effect, Limitation, rank
@@ -33,7 +33,7 @@ ADVICE = {
     DEPLOYABLE: "Make sure that old and new nodes still work together.",
     SLOWER: "Check this cost by hand.",
 }
-"""This advice follows a warning of these questions. The warnings of other questions include their own."""
+"""This maps a question to the advice that follows its warnings. Other questions put advice in the warning."""
 
 # These labels introduce the commands for a failed run.
 REPLAY = "Replay it"
@@ -71,14 +71,14 @@ class Action(NamedTuple):
 
 def points(decision: Decision) -> list[Point]:
     """Return why a change has not passed, or else what to check before it is merged. The main point is first."""
-    if decision.deciding:
+    if decision.blocking_sections:
         return _points_against_merging(decision)
     return _points_to_review(decision)
 
 
 def _points_against_merging(decision: Decision) -> list[Point]:
     """Return the points of a failed or inconclusive gate, beginning with the failures that may be new."""
-    blocking = [point for section in decision.deciding for point in _blocking_points(section)]
+    blocking = [point for section in decision.blocking_sections for point in _blocking_points(section)]
     return sorted(_without_repeated_causes(blocking), key=_is_undecided_failure, reverse=True)
 
 
@@ -129,8 +129,8 @@ def _failure_text(finding: Finding) -> str:
 
 def _points_to_review(decision: Decision) -> list[Point]:
     """Return the points of a gate whose answers all pass: why the pass is weak, and then the warnings."""
-    exercised = [section for section in decision.sections if section.question in (NOTICED, TESTED)]
-    others = [section for section in decision.sections if section.question not in (NOTICED, TESTED)]
+    exercised = [section for section in decision.sections if section.question in (EXERCISED, TESTED)]
+    others = [section for section in decision.sections if section.question not in (EXERCISED, TESTED)]
     sections = exercised + others
     warnings = [point for section in sections for point in _warning_points(section)]
     distinct: dict[tuple[str, str], Point] = {}

@@ -38,7 +38,7 @@ class TerminalLine(NamedTuple):
 
 def lines(decision: Decision, report: Path) -> list[TerminalLine]:
     """Return the results and what to look at, followed by the verdict, the report's path and the next command."""
-    if decision.deciding:
+    if decision.blocking_sections:
         return _lines_of_failure(decision, report)
     return _lines_of_pass(decision, report)
 
@@ -111,7 +111,8 @@ def _system_lines(decision: Decision, sections: Sequence[Section]) -> Iterator[T
     for system, results in results_by_system.items():
         systems_by_text.setdefault(" ".join(results), []).append(system)
     for text, systems in systems_by_text.items():
-        if systems == [""]:  # The gate has only one system, or the results are about all of them.
+        is_unnamed = systems == [""]  # The gate has only one system, or the results are about all of them.
+        if is_unnamed:
             yield TerminalLine(text)
         else:
             yield TerminalLine(_single_line(f"{text} ({', '.join(systems)})"))

@@ -1,6 +1,7 @@
 """Asks the gate's questions about one system on real clusters, within its budget.
 
 ``RealQuestions.ask`` has the steps, and the methods after it follow their order. README.md explains that order.
+The *subject* is the system with its two versions, and the *bench* is the state that the questions share.
 """
 
 from __future__ import annotations
@@ -94,13 +95,13 @@ class RealQuestions:
         bench.observe([*bench.runs.ended, *hunt.runs])
 
         answers = {CORRECT: self._answer_whether_correct(hunt)}
-        if subject.evidence and subject.evidence.of_test():
+        if subject.evidence and subject.evidence.of_test():  # The change edits the client or the checks.
             answers[CHECKED] = change_coverage.of_edited_tests(subject.evidence)
         if bench.base_failure:
             answers[DEPLOYABLE] = skipped.base_fails()
         elif not subject.is_runtime:  # For the runtime, each built-in protocol has its own answer.
-            unmixed_runs = [run for run in bench.runs.ended if not _has_upgrade(run)]
-            answers[DEPLOYABLE] = deployments.answer([*unmixed_runs, *hunt.runs])
+            runs_without_upgrade = [run for run in bench.runs.ended if not _has_upgrade(run)]
+            answers[DEPLOYABLE] = deployments.answer([*runs_without_upgrade, *hunt.runs])
         answers[SLOWER] = costs_answer
         answers[TESTED] = self._answer_whether_tested(bench, hunt, required=require_tested)
         return [
@@ -151,8 +152,9 @@ class RealQuestions:
     def _find_workloads(self) -> Prepared:
         """Prepare on the base, so that a workload which the change breaks is not left out as unsupported.
 
-        A stack is prepared as it is now, because the faults are aimed at its services and connections. So is a
-        system whose base does not run with the new command: its client file may choose by ``place.old_version``.
+        A Compose stack is prepared on the change, because the faults are aimed at its current services and
+        connections. The change is also used if preparing on the base fails, as when the base needs another
+        command. Its client file can still choose that command by ``place.old_version``.
         """
         spec = self.subject.spec
         choices = self.subject.choices
@@ -170,7 +172,7 @@ class RealQuestions:
         return prepare_on(spec, self._deadline)
 
     def _set_up_breakpoints(self, bench: Bench) -> None:
-        """Find the breakpoints for a compiled change, and try whether the nodes work with them."""
+        """Set breakpoints that show which changed lines of compiled code run, and try the nodes with them."""
         subject = self.subject
         if subject.evidence is None or bench.has_failed:
             return

@@ -17,16 +17,16 @@ CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
 DEPLOYABLE = "Can it be deployed?"
 SLOWER = "Did it get slower?"
-NOTICED = "Could the gate have noticed a mistake here?"
+EXERCISED = "Could the gate have noticed a mistake here?"
 TESTED = "Was the change tested?"
-"""Real systems, and gates that release 0.6.0 stored, have this question in place of ``NOTICED``."""
+"""This question replaces ``EXERCISED`` for real systems, and in results that release 0.6.0 stored."""
 
 STATEMENTS = {
     CORRECT: "Correct",
     CHECKED: "Checks intact",
     DEPLOYABLE: "Deployable",
     SLOWER: "No slower",
-    NOTICED: "Exercised",
+    EXERCISED: "Exercised",
     TESTED: "Exercised",
 }
 """Reports label each question with a short statement, which is true if the answer passes."""
@@ -142,7 +142,7 @@ class Decision(msgspec.Struct, kw_only=True):
         return "valid"
 
     @property
-    def deciding(self) -> list[Section]:
+    def blocking_sections(self) -> list[Section]:
         """The sections that block the merge: the failed ones, or the inconclusive ones if none has failed."""
         worst = self._worst_verdict
         if worst == "valid":

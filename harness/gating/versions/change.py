@@ -22,10 +22,10 @@ from splitbrain_loader.names import ROOT
 HOST = ROOT / "nodes" / "__main__.py"
 """This program, the host, runs a protocol as a real node."""
 REGISTRY = ROOT / "nodes" / "systems.py"
-"""This module imports every built-in protocol. Its imports are not followed, or each would depend on all others."""
-PROSE = (".md", ".rst")
+"""This module imports every built-in protocol. Following its imports would make each depend on all others."""
+DOCUMENTATION_SUFFIXES = (".md", ".rst")
 """Files with these suffixes are documentation, which cannot affect a system."""
-PATH = re.compile(r"(\.\.?/)*\w[\w./-]{0,200}")
+PATH_LIKE = re.compile(r"(\.\.?/)*\w[\w./-]{0,200}")
 """A string literal that matches this pattern may be the name of a module or a file."""
 
 
@@ -177,7 +177,7 @@ class Change:
             file = pending.pop()
             if file in reached or not self._is_in_project(file):
                 continue
-            if follow_strings and is_ours(file):
+            if follow_strings and is_splitbrain_file(file):
                 continue
             reached.add(file)
             if file.suffix == ".py" and file != REGISTRY:
@@ -189,7 +189,7 @@ class Change:
         return path.is_relative_to(self.root) and not versions.is_installed(path)
 
 
-def is_ours(file: Path) -> bool:
+def is_splitbrain_file(file: Path) -> bool:
     """Return whether a file is part of the Splitbrain that is running."""
     import_root, package = package_of(file)
     if import_root != ROOT or not package:
@@ -230,7 +230,7 @@ def _files_below(directory: Path, root: Path) -> list[Path]:
         root, "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", str(directory)
     )
     files = [root / name for name in listing.split("\0") if name]
-    return [file for file in files if file.is_file() and file.suffix not in (*PROSE, ".pyc")]
+    return [file for file in files if file.is_file() and file.suffix not in (*DOCUMENTATION_SUFFIXES, ".pyc")]
 
 
 def _imports_and_constants(file: Path) -> list[ast.AST]:
@@ -265,7 +265,7 @@ def _direct_dependencies(
                     # The imported name may itself be a module.
                     name = f"{module}.{alias.name}" if module else alias.name
                     yield from _module_files(name, directories)
-            case ast.Constant(value=str(text)) if follow_strings and PATH.fullmatch(text):
+            case ast.Constant(value=str(text)) if follow_strings and PATH_LIKE.fullmatch(text):
                 directories = (file.parent, *search_path)
                 as_module_name = text.removesuffix(".py").replace("/", ".")
                 yield from _module_files(as_module_name, directories)
@@ -297,5 +297,5 @@ def _data_files(path: Path) -> Iterator[Path]:
     is_plain_directory = path.is_dir() and not (path / ".git").exists()
     files = path.iterdir() if is_plain_directory else [path]
     for file in files:
-        if file.is_file() and file.suffix not in (*PROSE, ".py", ".pyc"):
+        if file.is_file() and file.suffix not in (*DOCUMENTATION_SUFFIXES, ".py", ".pyc"):
             yield file.resolve()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import splitbrain_loader
 from harness.errors import UsageError
-from harness.gating.versions.change import PROSE, Change, imported_names, is_ours
+from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change, imported_names, is_splitbrain_file
 from harness.planning import checks, versions
 from harness.planning.reach import Reach
 from harness.planning.version_loader import PREFIX
@@ -26,7 +26,7 @@ def reject_copies(change: Change, files: Collection[Path]) -> None:
     for package, path in loaded:
         by_name.setdefault(path.name, []).append((package, path))
     for file in change.files:
-        if file.suffix in PROSE or is_ours(file):
+        if file.suffix in DOCUMENTATION_SUFFIXES or is_splitbrain_file(file):
             continue
         installed = list(_installed_as(change, file, names))
         # A build may give a package another name than its directory has.
@@ -46,7 +46,7 @@ def _is_copy(change: Change, file: Path, package: str, other: Path, *, has_name:
     if other in change.sources or not other.is_file():
         return False
     has_content = other.read_bytes() in {change.before(file), file.read_bytes()} - {b""}
-    if not (has_name or has_content) or other.resolve() in change.sources or is_ours(other):
+    if not (has_name or has_content) or other.resolve() in change.sources or is_splitbrain_file(other):
         return False
     return (has_name and has_content) or _is_local(package)
 
@@ -106,6 +106,6 @@ def generator_inputs(change: Change, files: Collection[Path]) -> list[Path]:
     return [
         file
         for file in change.files
-        if file.suffix not in PROSE and file not in files
+        if file.suffix not in DOCUMENTATION_SUFFIXES and file not in files
         if any(f"{stem}_".startswith(f"{file.stem}_") or file.name in text for stem, text in texts.items())
     ]

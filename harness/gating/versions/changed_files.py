@@ -11,14 +11,14 @@ from pathlib import Path, PurePosixPath
 
 from harness.gating.versions import acceptance
 from harness.gating.versions.builds import digest, files_below
-from harness.gating.versions.change import PROSE, Change
+from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.planning import compose_upgrades, versions
 from splitbrain_io.stored_files import is_stored
 
 IGNORED_FILE = "splitbrain-ignored.txt"
 """lists the paths that cannot affect a system; only the base's counts, so that a change cannot exempt itself"""
 NEVER_RUN = (
-    *(f"*{suffix}" for suffix in PROSE),
+    *(f"*{suffix}" for suffix in DOCUMENTATION_SUFFIXES),
     *(".github/workflows/*.yml", ".github/workflows/*.yaml", ".gitlab-ci.yml", acceptance.FILE),
     "splitbrain/splitbrain-*.whl",  # the generated workflow installs it
 )

@@ -49,7 +49,7 @@ from nodes.systems import SYSTEMS
 from splitbrain_loader import UserFileError
 from workloads import registry as workloads
 
-COMPARISON = "convergence"
+CONVERGENCE_CHECKER = "convergence"
 """The checker of this name compares the final reads of the nodes."""
 CALIBRATION_SHARE = 0.25
 """Measuring the recovery time may take this share of a hunt's time."""
@@ -67,7 +67,8 @@ GROWTH_HUNT_RUNS = 20
 """A hunt of fewer runs never gets to a run that grows the data."""
 LARGE_VALUES_SHARE = 0.1
 """The trial of large values may take this share of a hunt's time."""
-MEASURING = "measuring the recovery time (--recovery-s skips this)"
+MEASURING_STEP = "measuring the recovery time (--recovery-s skips this)"
+"""The progress display shows this text during the calibration."""
 
 
 class Prepared(msgspec.Struct, frozen=True):
@@ -84,7 +85,7 @@ class Prepared(msgspec.Struct, frozen=True):
     """If the trial of large values is left to the hunt, it may take this long."""
 
 
-class _Budget:
+class _CalibrationBudget:
     """The seconds that are left for calibration, which may take more than one cluster."""
 
     def __init__(self, left_s: float) -> None:
@@ -115,7 +116,7 @@ def prepare(
     """Prepare a hunt of ``base`` before the monotonic time ``until``. Raises UsageError.
 
     ``on_step`` receives the current step, and ``say`` the findings. ``workload``, ``nemesis`` and ``runs`` limit
-    the hunt. If it ``defers``, the trials that its first runs do not need are made beside later runs.
+    the hunt. With ``defers``, trials that the first runs do not need are left to the hunt, which makes them later.
     """
     on_step("detecting which workloads and faults the system supports")
     space = search_space(base, workload, nemesis)
@@ -160,7 +161,7 @@ def _prepare_real(
     must_try_workloads = "requests" not in space.system.stated
     trials = Trials(pending=[])
     hunt_s = until - time.monotonic()
-    budget = _Budget(CALIBRATION_SHARE * hunt_s)
+    budget = _CalibrationBudget(CALIBRATION_SHARE * hunt_s)
     trials_until = time.monotonic() + TRIALS_SHARE * hunt_s
     deadline = until + OVERTIME_S
     with (
@@ -172,7 +173,7 @@ def _prepare_real(
             space, trials = _try_workloads(space, say, on_step, budget, trials_until, defers=defers)
         if base.bin and not trials.wrote_files:
             space = without_power_losses(space)
-        on_step(MEASURING)
+        on_step(MEASURING_STEP)
         with budget.spending() as waiting_s:
             space = measured(space, say, time.monotonic() + waiting_s)
     if time.monotonic() > deadline:
@@ -211,15 +212,15 @@ def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> Search
 
     Sets and counters count even while their trial is ``pending``. Registers count only once they are served.
     """
-    later = [name for name in pending if "linearizability" not in workloads.get(name).checkers]
-    base = with_fresh_reads(space.base, space.system, [*space.workloads, *later])
+    non_registers = [name for name in pending if "linearizability" not in workloads.get(name).checkers]
+    base = with_fresh_reads(space.base, space.system, [*space.workloads, *non_registers])
     return replace(space, base=base)
 
 
 def _with_failures(space: SearchSpace, trial_failures: Iterable[ObservedFailure]) -> SearchSpace:
     """Add the failures from the trials of the hunt's workloads, and give their runs the hunt's recovery time.
 
-    An outage keeps its own recovery time. It is retried first, because it may correct that of the hunt.
+    An outage keeps its own recovery time. Outages are retried first, as they may correct the hunt's recovery time.
     """
     for failure in trial_failures:
         if failure.spec.workload in space.workloads:
@@ -239,7 +240,8 @@ def _without_workloads(space: SearchSpace, skipped: dict[str, str]) -> SearchSpa
 def _rejected_workloads(space: SearchSpace, failures: dict[str, ObservedFailure]) -> dict[str, str]:
     """Return the workloads whose requests the protocol rejects even without faults, each with the reason.
 
-    The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
+    The default workload is never returned. If the protocol rejects every workload, none is returned, so that the
+    hunt runs them and reports the error.
     """
     default_workload = space.system.defaults.get("workload")
     without_bug = replace(space, base=replace(space.base, bug=None))
@@ -278,10 +280,10 @@ def _inconclusive_workloads(space: SearchSpace, failures: dict[str, ObservedFail
 
     A workload is kept if it sends a request that no other does, as its other checkers may still find a failure.
     """
-    comparing = [name for name in space.workloads if COMPARISON in workloads.get(name).checkers]
+    comparing = [name for name in space.workloads if CONVERGENCE_CHECKER in workloads.get(name).checkers]
     others = [name for name in space.workloads if name not in comparing]
     sent_by_others = {request for name in others for request in workloads.get(name).requests}
-    reason = f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
+    reason = f"only one node serves reads, so the {CONVERGENCE_CHECKER} checker has nothing to compare"
     inconclusive = {}
     for name in comparing:
         adds_no_request = sent_by_others.issuperset(workloads.get(name).requests)
@@ -296,7 +298,7 @@ def _one_node_serves(space: SearchSpace, workload: str, failures: dict[str, Obse
         _, results = _simulate_trial(space, workload, failures)
     except UsageError:
         return False
-    comparisons = [result for result in results if result.checker == COMPARISON]
+    comparisons = [result for result in results if result.checker == CONVERGENCE_CHECKER]
     compared_one_node = any(result.coverage.get("nodes") == 1 for result in comparisons)
     return compared_one_node and space.base.nodes > 1 and merge(results) != "invalid"
 
@@ -325,7 +327,7 @@ def _simulate_trial(
     try:
         with within(LIMITS):
             recording = Recording(make_plan(spec), None)
-            recording.make(None)
+            recording.make(on_progress=None)
             results = recording.results()
     except (Exception, SpentError) as e:
         if type(e) is UsageError:
@@ -348,41 +350,40 @@ def _try_workloads(
     space: SearchSpace,
     say: Callable[[str], None],
     on_step: Callable[[str], None],
-    budget: _Budget,
+    budget: _CalibrationBudget,
     until: float,
     *,
     defers: bool,
 ) -> tuple[SearchSpace, Trials]:
     """Try the workloads, and return the search space with those that the system serves.
 
-    Stop as soon as the most telling workloads are known if the hunt ``defers`` the others, or if clusters start
-    slowly, because each failure needs a new cluster. After the monotonic time ``until``, one workload is enough.
-    Workloads that the client names need no trial if time is so short. The last cluster is used to measure the
-    recovery time too.
+    The best workloads, those for lost writes and for stale reads, come first. The trials stop after them with
+    ``defers``, or if clusters start slowly, because each failed trial needs a new cluster. After the monotonic time
+    ``until``, one served workload is enough. The last cluster is used to measure the recovery time too.
     """
     base = space.base
     trials = Trials(pending=list(space.workloads))
     measurements: dict[str, Recovery] = {}
 
-    def most_telling() -> list[str]:
+    def best_workloads() -> list[str]:
         return telling([name for name in space.workloads if name not in trials.left_out])
 
-    def is_enough() -> bool:
+    def has_tried_enough() -> bool:
         if not trials.pending:
             return True
         if trials.served and time.monotonic() > until:
             return True
         may_put_off = defers or trials.starts_slowly
-        return may_put_off and set(most_telling()) <= set(trials.served)
+        return may_put_off and set(best_workloads()) <= set(trials.served)
 
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
         """Return whether the trials are over. If so, first measure the recovery time on their cluster."""
-        if not is_enough():
+        if not has_tried_enough():
             return False
         is_recovery_known = bool(base.recovery_s or planned.sut.recovery_s)
         # Drivers need a new cluster, on which their numbers are unique.
         if not is_recovery_known and not base.drivers:
-            on_step(MEASURING)
+            on_step(MEASURING_STEP)
             # After an error it is measured on a new cluster.
             with suppress(UsageError, UserFileError), budget.spending() as waiting_s:
                 measurement = FailoverTrial(trial_plan(planned))
@@ -391,8 +392,8 @@ def _try_workloads(
                 measurements[planned.spec.workload] = measurement.found
         return True
 
-    while not is_enough():
-        first = [name for name in most_telling() if name in trials.pending]
+    while not has_tried_enough():
+        first = [name for name in best_workloads() if name in trials.pending]
         trials.pending = list(dict.fromkeys(first + trials.pending))
         try_on_one_cluster(base, trials, on_step, finish)
     if not trials.served:
@@ -413,9 +414,9 @@ def _apply_trials(
 
     ``measurements`` has the recoveries that were measured, by their workload.
     """
-    if trials.one_shot and len(trials.one_shot) < len(space.base.groups):
+    if trials.one_shot and len(trials.one_shot) < len(space.base.groups):  # Some service must remain.
         say(f"one-shot jobs, which get no faults: {', '.join(trials.one_shot)}")
-        space = _without_jobs(space, trials)
+        space = _without_one_shot_jobs(space, trials)
     if space.system.is_application:
         connections = [f"{client} to {server}" for client, server in trials.connections]
         say(f"connections: {', '.join(connections) or 'none'}")
@@ -431,12 +432,13 @@ def _apply_trials(
             space = calibrated(space, replace(recovery, logs=trials.logs), say, workload)
     served = [name for name in space.workloads if name in trials.served]
     faults = dict(space.faults)
-    if not trials.led:
+    has_seen_leader = trials.led
+    if not has_seen_leader:
         faults = {family: _without_election_triggers(shapes) for family, shapes in faults.items()}
     return replace(space, workloads=served, faults=faults)
 
 
-def _without_jobs(space: SearchSpace, trials: Trials) -> SearchSpace:
+def _without_one_shot_jobs(space: SearchSpace, trials: Trials) -> SearchSpace:
     """Declare the one-shot jobs that the trials found, so that they are not nodes, and forget their connections."""
     base = space.base
     settings = base.options.get("compose", {})
@@ -452,6 +454,7 @@ def _without_election_triggers(shapes: list[str]) -> list[str]:
     kept = []
     for name in dict.fromkeys(shapes):
         _, shape = nemeses.parse(name)
-        if shape is None or not shape.succession:
+        needs_election = shape is not None and shape.succession
+        if not needs_election:
             kept.append(name)
     return kept

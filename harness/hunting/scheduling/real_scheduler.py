@@ -42,20 +42,20 @@ from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
 from workloads import registry as workloads
 
-TOO_SHORT = 1.5
+TOO_SHORT_FACTOR = 1.5
 """A workload soon runs again if its run should have been more than this many times as long."""
-SKIPS_MAX = 1000
+SKIPPED_SEEDS_MAX = 1000
 """At most this many seeds in a row are skipped because their faults are not available."""
-TOO_LONG_MAX = 10
+TOO_LONG_SEEDS_MAX = 10
 """At most this many further seeds are tried to find a random run that ends in time."""
-TRIALS_AFTER = 6
+RUNS_BEFORE_TRIALS = 6
 """The trials that the preparation put off wait for at most this many runs of the first pass."""
 RUNS_PER_LOAD_RUN = 4
 """If the user limits the number of runs, at most one in this many is a load run."""
 SECOND_START_S = 60.0
-"""A cluster has this long to start under a fault type under which it has once failed to start."""
-PASS_SHARE = 1 / 3
-"""Pairs run beside the first pass only while the rest of it needs at most this share of the time that is left."""
+"""If a cluster has failed to start with a fault type enabled, later clusters with that type get this long."""
+FIRST_PASS_SHARE = 1 / 3
+"""Pairs of faults are tried during the first pass only if its rest needs at most this share of the time left."""
 SHORTEST_RUN_S = 3.0
 """The first run is not shortened below this length, however little time the hunt has."""
 LARGE_VALUES = "large-values"
@@ -82,7 +82,8 @@ class RealScheduler(Scheduler):
         """The trial of large values may take this long. It is zero if no such trial is pending."""
         self._guest_speed = guest_runs.Speed()
         may_prevent_start = () if self.space.system.has_wal else AT_START
-        self._risky = RiskyFaults(may_prevent_start)
+        self._startup_faults = RiskyFaults(may_prevent_start)
+        """This tracks the fault types that may keep a cluster from starting, and bars runs from using them."""
         self._next_seed = seed
         """The next run has this seed, unless the seed's faults are not available."""
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
@@ -93,7 +94,9 @@ class RealScheduler(Scheduler):
         The count selects a run's level of contention. Saturating runs count apart, so that they get every level.
         """
         self._maintenance = MaintenanceTurns()
-        self._state = RealState(expiries=dict(prepared.trials.expiries), unproven=self._risky.unproven)
+        self._state = RealState(
+            expiries=dict(prepared.trials.expiries), unproven=self._startup_faults.unproven
+        )
         self._state.is_saturated = not goal.may_saturate()
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
@@ -101,13 +104,13 @@ class RealScheduler(Scheduler):
 
         opening = self._opening_run()
         opening_spec = self._shortened_to_fit(opening.spec)
-        self.first = self._first_run(self._completed(opening.recipe, opening_spec, bounds.seconds))
+        self.first = self._first_run(self._with_final_settings(opening.recipe, opening_spec, bounds.seconds))
         begins_with_it = self._long_begun > 0
         if begins_with_it:
             self._record_begun(self.first)
 
     def _opening_run(self) -> Generated:
-        """Return the first run that is due, but no load run that would leave no time for faults."""
+        """Return the first run that is due. Skip a load run if it would leave no time for a run with faults."""
         runs = self._due_runs(self._seed)
         first = next(runs)
         alternative = next(runs, first) if first.recipe == load.LOAD else first
@@ -147,7 +150,7 @@ class RealScheduler(Scheduler):
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
         first_pass_has_begun_all = not self._state.waiting
-        trials_are_due = first_pass_has_begun_all or self._state.runs[first_pass.RECIPE] >= TRIALS_AFTER
+        trials_are_due = first_pass_has_begun_all or self._state.runs[first_pass.RECIPE] >= RUNS_BEFORE_TRIALS
         if self._trials.pending and trials_are_due:
             return self._remaining_trials(search_s)
         if self._large_values_s and first_pass_has_begun_all:
@@ -159,25 +162,27 @@ class RealScheduler(Scheduler):
     def _update_state(self, room_s: float) -> None:
         """Tell the recipes what is possible now, when the next run must end within ``room_s``."""
         state = self._state
-        state.barred = self._risky.barred()
+        state.barred = self._startup_faults.barred()
         state.is_saturated = self.clusters.is_saturated or not self._goal.may_saturate()
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
         is_limited_by_time = self._bounds.runs is None
-        state.has_spare_time = is_limited_by_time and self._rest_of_first_pass_s() <= PASS_SHARE * room_s
+        state.has_spare_time = (
+            is_limited_by_time and self._rest_of_first_pass_s() <= FIRST_PASS_SHARE * room_s
+        )
         self._first_pass.prefer(self._can_begin)
 
     def _plan_next_run(self, room_s: float) -> Planned | None:
         """Plan the first due run whose faults are available and that ends in time. Skip seeds that give none."""
-        for seed in range(self._next_seed, self._next_seed + SKIPS_MAX):
+        for seed in range(self._next_seed, self._next_seed + SKIPPED_SEEDS_MAX):
             last_run_is_barred = False
             for run in self._due_runs(seed):
-                last_run_is_barred = not self._risky.allow(run.spec)
+                last_run_is_barred = not self._startup_faults.allow(run.spec)
                 if not last_run_is_barred and self._ends_in_time(run.spec):
-                    planned = self._planned(self._completed(run.recipe, run.spec, room_s))
+                    planned = self._planned(self._with_final_settings(run.recipe, run.spec, room_s))
                     self._record_begun(planned)
                     return planned
-            # Another seed may well avoid a barred fault, but few seeds show whether the time is too short.
-            if not last_run_is_barred and seed >= self._next_seed + TOO_LONG_MAX:
+            # Many seeds are tried to avoid a barred fault, but only a few to find a run that ends in time.
+            if not last_run_is_barred and seed >= self._next_seed + TOO_LONG_SEEDS_MAX:
                 break
         return None
 
@@ -189,7 +194,7 @@ class RealScheduler(Scheduler):
 
     def _can_begin(self, run: PassRun) -> bool:
         spec = first_pass.spec_of(self.space, run, self._next_seed)
-        return self._risky.allow(spec) and self._ends_in_time(spec)
+        return self._startup_faults.allow(spec) and self._ends_in_time(spec)
 
     def _ends_in_time(self, spec: RunSpec) -> bool:
         return self._state.spare_s(spec) >= 0
@@ -212,18 +217,18 @@ class RealScheduler(Scheduler):
         elif run.recipe == LONGER:
             state.too_short.remove(spec.workload)
         self._next_seed = spec.seed + 1
-        self._risky.begin(run)
+        self._startup_faults.begin(run)
 
-    def _completed(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
+    def _with_final_settings(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
         """Choose a new run's keys and maintenance, and give it the time that the system needs."""
         earlier_runs = self._runs_by_workload[spec.workload, saturates(spec)]
         spec = load.contended(spec, self._seed, earlier_runs)
         spec = guest_runs.paced(self.space, spec)
         has_upgrade = any(is_upgrade(name) for name in spec.disturbances())
-        if not has_upgrade:  # Without this, load runs and sweeps would test the old version.
+        if not has_upgrade:  # Nodes start in the old version, so load runs and sweeps would test only that.
             spec = replace(spec, upgrade_from=None)
         spec = self._maintenance.added_to(spec, recipe, self.space)
-        may_start_slowly = not self._risky.slow.isdisjoint(families(spec))
+        may_start_slowly = not self._startup_faults.slow.isdisjoint(families(spec))
         if may_start_slowly:
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
         must_stay_brief = recipe in (load.LOAD, first_pass.RECIPE)
@@ -278,7 +283,7 @@ class RealScheduler(Scheduler):
         super().attempt_ended(job, result, shared=shared)
         if isinstance(result, JobError) and result.at_start:
             return self._handle_failed_start(job, result, shared)
-        self._risky.started(job.planned)
+        self._startup_faults.started(job.planned)
         if isinstance(result, Entry) and not job.spec.simulated:  # A known failure may be simulated.
             self._overheads_s.append(max(0.0, result.elapsed_s - self._main_phase_s(job.spec)))
             self._guest_speed.observe(job.spec, result.elapsed_s)
@@ -307,7 +312,7 @@ class RealScheduler(Scheduler):
             self._state.expiries[spec.workload] = new_expiry
             assumed_s = max(spec.time_limit, needed_s(spec, old_expiry))
             may_extend = "time_limit" not in self.space.stated
-            if may_extend and needed_s(spec, new_expiry) > TOO_SHORT * assumed_s:
+            if may_extend and needed_s(spec, new_expiry) > TOO_SHORT_FACTOR * assumed_s:
                 self._state.too_short.append(spec.workload)
 
     def _handle_failed_start(self, job: Job, failure: JobError, shared: bool) -> str:
@@ -315,14 +320,14 @@ class RealScheduler(Scheduler):
 
         Return what the hunt does about that fault type, or an empty string if none explains the failure.
         """
-        family = self._risky.drop(job.planned, failure, shared=shared)
+        family = self._startup_faults.drop(job.planned, failure, shared=shared)
         if family is None:
             return ""
         self._long_begun -= 1
-        self._first_pass.put_back(job.planned.number, dropped=self._risky.dropped)
-        if family not in self._risky.dropped:
+        self._first_pass.put_back(job.planned.number, dropped=self._startup_faults.dropped)
+        if family not in self._startup_faults.dropped:
             return f"the cluster did not start with {family} faults enabled; the next try has more time"
-        return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
+        return f"stopped injecting {family} faults because {self._startup_faults.dropped[family]}"
 
     def batch_ended(self, batch: Batch, result: object) -> None:
         """Add what later trials have found to the search space."""
@@ -338,11 +343,11 @@ class RealScheduler(Scheduler):
         self._state.expiries = result.expiries | self._state.expiries
         for line in trial_lines(replace(result, pending=[])):
             self.progress.note(line)
-        self._follow(result.observed_failures)
+        self._queue_retries(result.observed_failures)
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried_workloads])
-        coverage = tried(space, runs, self.short, self._risky.dropped)
+        coverage = tried(space, runs, self.short, self._startup_faults.dropped)
         coverage.points = sweeps.coverage(space, self.directory)
         unfinished = self._first_pass.unfinished
         is_limited_by_time = self._bounds.runs is None

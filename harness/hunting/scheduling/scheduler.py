@@ -35,7 +35,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
 from harness.running.verdict import unused_versions
 
-GRACE = 0.02
+GRACE_SHARE = 0.02
 """Runs on real clusters are cut off when the hunt is overdue by this share of its time."""
 
 
@@ -112,7 +112,7 @@ class Scheduler(WorkSource, ABC):
         self._until = time.monotonic() + bounds.seconds
         self._has_attempted = False
         self._load = None if self.real_base is None else LoadAccount()
-        self._owed: deque[Planned] = deque()
+        self._mandatory_runs: deque[Planned] = deque()
         """These runs are executed even if the hunt has reached a limit."""
 
     @property
@@ -121,8 +121,9 @@ class Scheduler(WorkSource, ABC):
         return self.long_ended + self.short.runs
 
     def next(self, doubtful: Collection[tuple[Job, Entry]]) -> Planned | Batch | None:
-        if self._owed:
-            return self._owed.popleft()
+        """Return the next work, if any. The ``doubtful`` runs have failed, but a rerun must still confirm that."""
+        if self._mandatory_runs:
+            return self._mandatory_runs.popleft()
         search_s = self._search_s(doubtful)
         # If the rerun confirms a doubtful failure, a hunt for the first failure needs no further run.
         may_be_over = self._bounds.first and bool(doubtful)
@@ -134,7 +135,7 @@ class Scheduler(WorkSource, ABC):
         """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
         reserved_s = sum(self.repeating_s(job.spec, entry) for job, entry in doubtful)
         shrink_s = self.shrinking_s() if self._bounds.shrink_s else 0.0
-        # Shrinking gets nowhere without time for a few runs.
+        # Shrinking gets nowhere unless more than two runs fit in its time.
         if self.has_failed and shrink_s > 2 * self.expected_s(self.first.spec):
             reserved_s += shrink_s
         return self._until - time.monotonic() - reserved_s
@@ -157,9 +158,9 @@ class Scheduler(WorkSource, ABC):
 
     def start(self, directory: Path) -> None:
         self.directory = directory
-        self._follow(self._prepared.space.observed_failures)
+        self._queue_retries(self._prepared.space.observed_failures)
 
-    def _follow(self, failures: Iterable[ObservedFailure]) -> None:
+    def _queue_retries(self, failures: Iterable[ObservedFailure]) -> None:
         """Queue retries of failures that were observed outside the hunt's runs, and tell the user."""
         for line in self.retries.add(failures, self.directory):
             self.progress.note(line)
@@ -181,8 +182,8 @@ class Scheduler(WorkSource, ABC):
     def _settle_retry(self, job: Job, entry: Entry) -> bool:
         """Settle the observed failure that a run has retried, if any, and return whether the run counts.
 
-        A run that repeats a failure of the preparation does not count if the cluster was only slower than the run
-        assumed. Later runs get the time that it needed.
+        A retry does not count if the cluster only recovered more slowly than was assumed. Later runs then allow
+        for the longer recovery time.
         """
         late_s = self.retries.late_recovery_s(entry, Path(job.folder))
         self.retries.settle(entry, recovered=late_s is not None)
@@ -213,7 +214,7 @@ class Scheduler(WorkSource, ABC):
         return self._is_stopped or (self._bounds.first and self.has_failed)
 
     def within_s(self) -> float:
-        left_s = self._until + GRACE * self._bounds.seconds - time.monotonic()
+        left_s = self._until + GRACE_SHARE * self._bounds.seconds - time.monotonic()
         is_first_real_run = self.real_base is not None and not self._has_attempted
         if is_first_real_run:
             return max(0.0, left_s) + OVERTIME_S
@@ -230,7 +231,7 @@ class Scheduler(WorkSource, ABC):
 
     def covers(self, failure: RunSpec) -> bool:
         checker_options = {setting for setting in settings(failure) if setting.startswith("checker.")}
-        # The first pass sets this option, and it makes no run invalid.
+        # The first pass sets this option, which cannot be the cause of a failure.
         checker_options.discard("checker.any_fault=True")
         if failure.workload not in self.space.workloads:
             return False
@@ -282,9 +283,9 @@ class Scheduler(WorkSource, ABC):
         return spec
 
     def _first_run(self, run: Generated) -> Planned:
-        """Plan the first long run. If the hunt does not begin with it, it is generated again when it is due.
+        """Plan the first long run, and decide from its size how many clusters fit side by side.
 
-        Its size also decides how many clusters fit side by side.
+        The run is queued only if the hunt begins with it. Otherwise it is generated again when it is due.
         """
         clusters_max = most_clusters(self.real_base, self.space.system) if self.real_base else 1
         start_s = self._prepared.trials.start_s
@@ -295,7 +296,7 @@ class Scheduler(WorkSource, ABC):
         if not begins_with_it:
             return Planned(number=0, cell=1, group="", expect="valid", spec=run.spec)
         planned = self._planned(run)
-        self._owed.append(planned)
+        self._mandatory_runs.append(planned)
         return planned
 
     def _planned(self, run: Generated, group: str = "") -> Planned:

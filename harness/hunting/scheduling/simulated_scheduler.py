@@ -1,7 +1,7 @@
 """Schedules a simulated hunt: batches of short runs take most of the time, with long runs between them.
 
 A batch is one job for a worker. A series is a range of seeds whose batches run one after another, because each batch
-passes its corpus on to the next. Several series can be under way at once.
+passes its corpus, which records what the series has shown so far, on to the next. Several series can run at once.
 """
 
 from __future__ import annotations
@@ -26,34 +26,34 @@ from harness.hunting.search_space.space import tried
 from harness.hunting.simulating import code_coverage, execute_short_runs
 from nemeses.aiming import aim
 
-BATCH = 50
+BATCH_RUNS = 50
 """A batch has this many short runs."""
-RUNS_MIN = 2 * BATCH
+RUNS_MIN = 2 * BATCH_RUNS
 """A hunt with fewer short runs finishes its batches even if its time is up, so that it can give a verdict."""
-SERIES = 100_000
+SERIES_RUNS_MAX = 100_000
 """A series has at most this many short runs."""
 SERIES_AT_ONCE = 8
 """A stated number of short runs is divided into this many series, so that several workers can take part."""
-SERIES_MIN = 500
+SERIES_RUNS_MIN = 500
 """When short runs are divided into series, each but the last gets at least this many."""
 LONG_SHARE = 0.2
 """This share of the time goes into long runs."""
-DIRECTED_BATCH = 25
+DIRECTED_BATCH_RUNS = 25
 """In a hunt of a change, a batch has only this many short runs, because they are slower."""
 DIRECTED_LONG_SHARE = 0.1
 """In a hunt of a change, long runs get only this share of the time, because they do not aim at the change."""
 SHORT_PER_LONG = 25
 """If only the long runs are limited in number, there are this many short runs for each."""
-MEASURED = 20
+COVERAGE_INTERVAL = 20
 """Code coverage is measured in one of this many batches."""
-FIRST_MEASURED = 4
+FIRST_COVERAGE_BATCH = 4
 """If only time limits a hunt, code coverage is first measured in the batch with this number.
 
 Measuring halves the speed, and most failures are found in earlier batches.
 """
 LAST_BATCH_S = 30
-"""A batch that begins with less time left may be the last, so it is measured if none has been."""
-KEPT = 3
+"""A batch that begins with less time left may be the last, so it measures coverage if no batch has."""
+REPEATED_PER_KIND = 3
 """This many failed short runs of each kind are repeated with files. The others are only counted."""
 UNLIMITED_JOBS = 1 << 30
 """This stands for the number of jobs in a hunt whose long runs are not limited in number."""
@@ -68,7 +68,7 @@ class SimulatedScheduler(Scheduler):
         super().__init__(prepared, seed, bounds, progress, goal)
         self._differing_seeds: set[int] = set()
         """In the short runs with these seeds, the goal's ``base`` would have acted differently."""
-        self._batch_runs = BATCH if goal.base is None else DIRECTED_BATCH
+        self._batch_runs = BATCH_RUNS if goal.base is None else DIRECTED_BATCH_RUNS
         self._long_share = LONG_SHARE if goal.base is None else DIRECTED_LONG_SHARE
         self._short_s = 0.0
         """The batches that have ended took this long in total."""
@@ -80,18 +80,19 @@ class SimulatedScheduler(Scheduler):
         self._seeds_after_batch: dict[str, range] = {}
         """This maps the name of each batch in progress to the seeds that remain in its series."""
         self._batches = 0
-        self._first_measured = FIRST_MEASURED
+        self._first_coverage_batch = FIRST_COVERAGE_BATCH
         self._short_failures: Counter[tuple[str, bool]] = Counter()
         """This counts the failed short runs by their signature, and by whether the hunt looks for them."""
         self._arcs: code_coverage.Arcs = {}
+        """This maps each source file to the (from, to) pairs of lines that short runs have executed."""
         self._measured = 0
         self.first = self._first_run(long_run(self.space, seed))
         self._postponed: deque[Planned] = deque()
         """The first long run waits here until a batch has ended, because a batch finds most failures sooner."""
-        if self._short_max is None and self._owed:
-            self._postponed.append(self._owed.pop())
+        if self._short_max is None and self._mandatory_runs:
+            self._postponed.append(self._mandatory_runs.pop())
         if bounds.runs:
-            batches = (self._short_max or 0) // BATCH
+            batches = (self._short_max or 0) // BATCH_RUNS
             self.simulated_jobs = bounds.runs + batches
         else:
             self.simulated_jobs = UNLIMITED_JOBS
@@ -99,8 +100,9 @@ class SimulatedScheduler(Scheduler):
     def _short_runs_allowed(self) -> int | None:
         """Return the most short runs that the hunt may have, or None if only time limits them."""
         faults = self.space.nemesis
-        if faults and all(aim(name, self.space.places).length_ms for name in faults):
-            return 0  # the user has stated the length of every fault, but a short run chooses lengths itself
+        all_lengths_are_stated = all(aim(name, self.space.places).length_ms for name in faults)
+        if faults and all_lengths_are_stated:
+            return 0  # A short run chooses the lengths of its faults itself.
         if self._bounds.short_runs is None and self._bounds.runs:
             return SHORT_PER_LONG * self._bounds.runs
         return self._bounds.short_runs
@@ -119,7 +121,7 @@ class SimulatedScheduler(Scheduler):
         super().start(directory)
         # A hunt makes one run however little time it has. That is the retry of an observed failure, if any.
         if retry := self._next_retry(0.0):
-            self._owed.append(retry)
+            self._mandatory_runs.append(retry)
 
     def next(self, doubtful: Collection[tuple[Job, Entry]]) -> Planned | Batch | None:
         work = super().next(doubtful)
@@ -169,8 +171,10 @@ class SimulatedScheduler(Scheduler):
         self._batches += 1
         may_be_last = self._short_max is not None or search_s < LAST_BATCH_S
         if may_be_last:
-            self._first_measured = min(self._first_measured, self._batches)
-        measures_coverage = self._goal.base is None and self._batches % MEASURED == self._first_measured
+            self._first_coverage_batch = min(self._first_coverage_batch, self._batches)
+        measures_coverage = (
+            self._goal.base is None and self._batches % COVERAGE_INTERVAL == self._first_coverage_batch
+        )
         # If the hunt goes on after a failure, that one was not wanted, and more of its kind will come.
         stops_at_failure = self._bounds.first and not self._short_failures
         work = partial(
@@ -187,11 +191,11 @@ class SimulatedScheduler(Scheduler):
 
     def _new_series(self) -> range:
         """Return the seeds of the next series. Its runs depend on them alone, not on the number of workers."""
-        length = SERIES
+        length = SERIES_RUNS_MAX
         if self._short_max is not None:
-            share = max(SERIES_MIN, self._short_max // SERIES_AT_ONCE)
+            share = max(SERIES_RUNS_MIN, self._short_max // SERIES_AT_ONCE)
             remaining = self._short_max - self._short_begun
-            length = min(SERIES, share, remaining)
+            length = min(SERIES_RUNS_MAX, share, remaining)
         first_seed = self._seed + self._short_begun
         self._short_begun += length
         return range(first_seed, first_seed + length)
@@ -219,9 +223,9 @@ class SimulatedScheduler(Scheduler):
         if is_wanted:
             self.has_failed = True
         self._short_failures[signature, is_wanted] += 1
-        repeated_max = 1 if self._bounds.first else KEPT
+        repeated_max = 1 if self._bounds.first else REPEATED_PER_KIND
         if self._short_failures[signature, is_wanted] <= repeated_max:
-            self._owed.append(self._planned(run, SHORT))
+            self._mandatory_runs.append(self._planned(run, SHORT))
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:
         coverage = tried(self.space, runs, self.short)

@@ -40,7 +40,7 @@ def test_a_known_failure_that_has_become_constant_does_not_pass():
 class Scripted(repetitions.SimulatedExperiment):
     """Each arm fails with the seeds that it is given. The run under examination has the seed 0."""
 
-    limits = repetitions.SHORT
+    limits = repetitions.SHORT_RUN_ROUNDS
 
     def __init__(self, **seeds):
         super().__init__("")

@@ -11,7 +11,7 @@ import pytest
 
 from harness.gating.answers import Answer
 from harness.gating.gate import ChangeGate, affected_protocols
-from harness.gating.results.decision import CHECKED, NOTICED, SLOWER, Decision
+from harness.gating.results.decision import CHECKED, EXERCISED, SLOWER, Decision
 from harness.gating.results.minimum_work import MinimumWork
 from harness.gating.simulated.failures import base_checks
 from harness.gating.simulated.failures.repetitions import FailureOrigins
@@ -177,7 +177,7 @@ def test_a_relaxed_invariant_stops_the_change_until_a_line_accepts_it(project, c
     relaxed = GUARDED.replace("% 2", "% 1").replace("writes += 2", "writes += 1")
     project.edit(relaxed)
     assert project.gate("--minutes=30").code == 1
-    [section] = decision(project).deciding
+    [section] = decision(project).blocking_sections
     failure = section.answer.findings[0]
     assert (section.question, failure.functions) == (CHECKED, ["Member.serve"])
     assert call("replay", failure.run).code == 1
@@ -234,8 +234,8 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
     answers = {one.question: one.answer for one in gate.run(list(affected_protocols(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
-    assert answers[NOTICED].weak
-    assert answers[NOTICED].findings[0].places[0].file == "nodes/tcp/seal.py"
+    assert answers[EXERCISED].weak
+    assert answers[EXERCISED].findings[0].places[0].file == "nodes/tcp/seal.py"
 
 
 def test_a_decision_of_the_previous_release_opens():

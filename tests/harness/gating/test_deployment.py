@@ -75,7 +75,7 @@ def ask(
 
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
-    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT", RoundLimits(2, 3, 8))):
+    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("SHORT_RUN_ROUNDS", RoundLimits(2, 3, 8))):
         monkeypatch.setattr(simulated_upgrades, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:
@@ -125,7 +125,7 @@ def test_a_new_message_that_reaches_the_base_is_a_failure(deploy):
 
 @pytest.mark.nightly
 def test_a_break_inside_bytes_is_found_by_a_run(deploy):
-    assert keys(deploy("state 1", "state 2")) == [("failure", deployment.MIXED)]
+    assert keys(deploy("state 1", "state 2")) == [("failure", deployment.MIXED_VERSIONS_KEY)]
 
 
 @pytest.mark.nightly
@@ -187,4 +187,4 @@ def test_a_change_to_the_contents_of_rafts_snapshots_is_found(tmp_path):
         *("*figures, now =", "now, *figures ="),
     )
     answer = ask(with_base(tmp_path, {"nodes/raft/snapshots.py": swapped}), "raft", seconds=10)
-    assert keys(answer) == [("failure", deployment.MIXED)]
+    assert keys(answer) == [("failure", deployment.MIXED_VERSIONS_KEY)]

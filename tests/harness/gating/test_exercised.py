@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from harness.campaigns.results import campaign_limitations
-from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, NOTICED, Section
+from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, EXERCISED, Section
 from harness.gating.simulated.coverage import required_cases, timing_changes, untested
-from harness.gating.simulated.coverage.exercised import Compared, Reach, differing_runs
+from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
 from harness.gating.versions.change import Change
 from harness.limitations import Kind, Limitation
 from harness.sim.probes import probing
@@ -46,9 +46,9 @@ def observed(tmp_path):
                 for step in steps:
                     step(n)
             executed, sightings = probes.executed(), probes.triggers.sightings()
-        reach, answer = Reach("main"), untested.answer(edits, executed, required=False)
+        reach, answer = ExerciseEvidence("main"), untested.answer(edits, executed, required=False)
         for number, runs in enumerate(differing):
-            reach.add(Compared(f"protocol{number}", edits, wanted, runs), sightings)
+            reach.add(ProtocolComparison(f"protocol{number}", edits, wanted, runs), sightings)
         reach.add_to(answer, executed)
         return answer
 
@@ -56,7 +56,7 @@ def observed(tmp_path):
 
 
 def word(answer):
-    return "weak" if answer.weak else Section("", NOTICED, answer).word
+    return "weak" if answer.weak else Section("", EXERCISED, answer).word
 
 
 GAPS = {
@@ -198,7 +198,7 @@ def test_a_changed_requirement_removes_no_weak_pass(project, monkeypatch):
     project.edit(REWRITTEN)
     (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
     assert project.gate("--minutes=30", "--strict").code == 2
-    answer = answer_to(project, NOTICED)
+    answer = answer_to(project, EXERCISED)
     assert answer["weak"]
     assert mentions(answer["findings"][0]["text"], "never false")
     assert mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
@@ -217,7 +217,7 @@ def test_the_base_reports_its_cases_in_a_gate(project):
     )
     project.edit(checked)
     assert project.gate("--minutes=30").code == 0
-    answer = answer_to(project, NOTICED)
+    answer = answer_to(project, EXERCISED)
     assert answer["weak"]
     assert mentions(answer["findings"][0]["text"], "base", "nobody", "never true")
     assert not mentions(answer_to(project, CORRECT)["brief"], "harm to clients")
@@ -234,7 +234,7 @@ def test_splitting_a_change_is_advised_only_if_it_has_more_than_a_requirement(
     project.edit(REWRITTEN if edits_code else projects.CORRECT)
     (project.root / "requirements.txt").write_text("msgspec>=0.19\n")
     assert project.gate("--minutes=30").code == 0
-    [lack] = [one for one in answer_to(project, NOTICED)["limitations"] if one["kind"] == "not-compared"]
+    [lack] = [one for one in answer_to(project, EXERCISED)["limitations"] if one["kind"] == "not-compared"]
     assert mentions(lack["remedy"], "--strict", "by hand")
     assert ("apart" in lack["remedy"]) == edits_code
 

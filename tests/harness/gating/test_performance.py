@@ -101,7 +101,7 @@ def test_a_base_that_gets_stuck_is_a_warning_unless_a_node_only_stays_behind(sta
     stuck = Measurements({}, stall, digest=1)
     setup, pairs = CostSetup("partition", RunSpec()), {0: (stuck, stuck)}
     trial = performance._ShortTrial(setup, performance._short_pair, {}, pairs, peers=[], field_bytes=0)
-    texts = [finding.text for finding in performance._unmeasured([trial])]
+    texts = [finding.text for finding in performance._unmeasured_warnings([trial])]
     assert len(texts) == warnings
     assert mentions(" ".join([performance._summary([trial], [], {}, 0), *texts]), "partition")
 

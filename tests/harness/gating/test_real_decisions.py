@@ -24,7 +24,7 @@ from harness.gating.real.questions import RealQuestions
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.results.decision import CORRECT, Section
-from harness.gating.simulated.upgrades.deployment import MIXED
+from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
 from harness.gating.versions import acceptance
 from harness.gating.versions.change import Change
 from harness.hunting.preparing.preparation import Prepared
@@ -404,9 +404,11 @@ def test_an_accepted_break_is_repeated_only_if_the_new_version_fails_alone(chang
     assert (sum(bool(run.anomalies) for run in bench.runs.ended) > 1) == is_a_bug
 
 
-@pytest.mark.parametrize(("rollback", "keys"), [(".", [MIXED]), ("S", [MIXED, "rollback"])])
+@pytest.mark.parametrize(
+    ("rollback", "keys"), [(".", [MIXED_VERSIONS_KEY]), ("S", [MIXED_VERSIONS_KEY, "rollback"])]
+)
 def test_an_accepted_break_hides_no_failed_rollback(rollback, keys):
-    deployments = Deployments(bench_of(failing(rolling="L", rollback=rollback)), [MIXED])
+    deployments = Deployments(bench_of(failing(rolling="L", rollback=rollback)), [MIXED_VERSIONS_KEY])
     deployments.run(inquiry())
     assert [one.key for one in deployments.answer([]).findings] == keys
 

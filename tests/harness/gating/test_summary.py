@@ -10,7 +10,7 @@ from benchmarks.detection.gate import amber_rows
 from harness.gating.answers import Answer, Finding, SourceRange, merge_adjacent, numbered_lines
 from harness.gating.output import reports, terminal
 from harness.gating.results import skipped
-from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Decision, Section
+from harness.gating.results.decision import CHECKED, CORRECT, DEPLOYABLE, EXERCISED, SLOWER, Decision, Section
 from harness.gating.simulated.coverage import timing_changes
 from harness.gating.simulated.upgrades import deployment
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
@@ -48,15 +48,15 @@ UNATTRIBUTED = Limitation(Kind.UNATTRIBUTED, "a failure could not be attributed 
 CASES = {
     "failed": {
         CORRECT: Answer(summary="", findings=[STALE]),
-        **{question: skipped.after_failure() for question in (DEPLOYABLE, SLOWER, NOTICED)},
+        **{question: skipped.after_failure() for question in (DEPLOYABLE, SLOWER, EXERCISED)},
     },
-    "slower": {SLOWER: Answer(summary="", findings=[SYNCS]), NOTICED: skipped.after_failure()},
+    "slower": {SLOWER: Answer(summary="", findings=[SYNCS]), EXERCISED: skipped.after_failure()},
     "inconclusive": {CORRECT: Answer(summary="", findings=[RARE], limitations=[UNATTRIBUTED])},
 }
 
 
 def decided(answers, systems=("kv",)):
-    passed = {one: Answer(summary="Checked.") for one in (CORRECT, CHECKED, DEPLOYABLE, SLOWER, NOTICED)}
+    passed = {one: Answer(summary="Checked.") for one in (CORRECT, CHECKED, DEPLOYABLE, SLOWER, EXERCISED)}
     sections = [Section(name, *one) for name in systems for one in (passed | answers).items()]
     return Decision(
         ref="main", base="a" * 40, head="b" * 40, is_dirty=False, command="gate", sections=sections

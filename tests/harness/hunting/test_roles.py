@@ -48,7 +48,7 @@ def planned(space, runs, seconds=600):
     scheduler = RealScheduler(Prepared(space), 1, Bounds(seconds, clusters=2), progress, recipes=OF_A_GATE)
     found = [scheduler.first]
     while len(found) < runs:
-        scheduler._risky.started(found[-1])
+        scheduler._startup_faults.started(found[-1])
         found.append(scheduler.next([]))
     return found
 

@@ -42,9 +42,9 @@ from splitbrain_io.english import count, listing
 
 RUNS_MIN = 2
 """However short the budget is, a pass needs this many runs that have a verdict and a fault that took effect."""
-WAITING_MAX = 256
+ATTRIBUTION_THREADS_MAX = 256
 """This many failed runs can wait for their repetitions, each in its own thread."""
-START_S = 30.0
+NEXT_RUN_MARGIN_S = 30.0
 """The next run is assumed to take at most twice as long as the last one, plus this many seconds."""
 ATTRIBUTION_SHARE = 0.25
 """However far the hunt is extended, it leaves this share of the gate's extra time for attribution."""
@@ -58,6 +58,7 @@ class RealHunt:
         """This becomes true once the other questions have their measurements, which a saturating run would spoil."""
         self.runs: list[RealRun] = []
         self._had_first_turn = Event()
+        """This is set after ``FIRST_TURN_SHARE`` of the budget and ``RUNS_MIN`` runs, or when the hunt ends."""
         self._inquiry = inquiry
         self._bench = bench
         self._limitations: list[Limitation] = []
@@ -72,8 +73,8 @@ class RealHunt:
         self._until = inquiry.until
         """The hunt ends at this monotonic time, unless it needs extra time for its minimum work."""
         self._spare_s = max(0.0, budget_s - HUNT_SHARE * bench.subject.seconds)
-        """The hunt can wait this much longer for a cluster before it must be extended to keep its share."""
-        self._attribution_threads = ThreadPoolExecutor(WAITING_MAX, "splitbrain-attribution")
+        """The hunt has this much time beyond its share. Only longer waits for a cluster extend the hunt."""
+        self._attribution_threads = ThreadPoolExecutor(ATTRIBUTION_THREADS_MAX, "splitbrain-attribution")
         self._attributions: list[Future[None]] = []
         """Each failed run has one of these futures, which ends once its failures are attributed."""
 
@@ -96,7 +97,8 @@ class RealHunt:
         )
         seed = self._inquiry.seed
         scheduler: ApplicationScheduler | RealScheduler
-        if space.turns:
+        is_application = bool(space.turns)  # Only an application has this list of faults on its services.
+        if is_application:
             scheduler = ApplicationScheduler(prepared, seed, bounds, progress, goal)
         else:
             scheduler = RealScheduler(prepared, seed, bounds, progress, goal, recipes=OF_A_GATE)
@@ -135,7 +137,7 @@ class RealHunt:
     def _test_runtime(self) -> None:
         """Execute the fixed runs that precede the hunt if the change edits the runtime."""
         specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
-        for run in self._bench.runs.execute(specs, PAIR, 1):
+        for run in self._bench.runs.execute(specs, at_once=PAIR, together=1):
             self._add_run(run)
             if run.unknown and not self._bench.has_failed:
                 subject = f"the run {run.directory.name} had no verdict"
@@ -149,7 +151,7 @@ class RealHunt:
         """Take note of a job that has ended, and return whether the hunt must stop."""
         if isinstance(result, Entry):
             self._add_run(RealRun.of(result, self._runner.folder))
-            next_run_s = 2 * result.elapsed_s + START_S
+            next_run_s = 2 * result.elapsed_s + NEXT_RUN_MARGIN_S
             self._extra_time.adjust(self._extra_time_wanted_s(), next_run_s)
         first_turn_s = FIRST_TURN_SHARE * self._bench.subject.seconds
         elapsed_s = time.monotonic() - self._began
@@ -211,7 +213,8 @@ class RealHunt:
         they have no end.
         """
         space = self.scheduler.space
-        variants = space.turns[: space.first_pass] or space.nemesis or space.faults
+        first_pass_of_application = space.turns[: space.first_pass]
+        variants = first_pass_of_application or space.nemesis or space.faults
         fault_types = dict.fromkeys(_type_of(variant) for variant in variants)
         left_out = set(nemeses.SIMULATED)
         if tried := self._runner.state.tried:
@@ -293,7 +296,8 @@ class RealHunt:
         """Yield the reasons why the hunt cannot vouch for the change although it has found no new failure."""
         state = self._runner.state
         for entry in state.runs:
-            if entry.failed or entry.refused:
+            could_not_run = entry.failed or entry.refused
+            if could_not_run:
                 yield Limitation(Kind.NO_VERDICT, entry.why)
         if state.tried:
             for failure in state.tried.unconfirmed:

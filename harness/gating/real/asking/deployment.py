@@ -15,7 +15,7 @@ from harness.gating.real.failures.findings import finding_of, report_cases
 from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
 from harness.gating.results.failed_runs import finding_of_run
-from harness.gating.simulated.upgrades.deployment import MIXED
+from harness.gating.simulated.upgrades.deployment import MIXED_VERSIONS_KEY
 from harness.hunting.recipes.real import bare_quorums
 from harness.hunting.recipes.real.first_pass import CALM_MS, CRASH_MS
 from harness.hunting.search_space.space import SearchSpace, runnable
@@ -222,7 +222,7 @@ def _upgrade_step(node: str, start_ms: int) -> Fault:
 
 def _acceptance_key(name: str) -> str:
     """Return the key by which a checked-in line accepts an incompatibility in the upgrade with this name."""
-    return ROLLBACK if name == ROLLBACK else MIXED
+    return ROLLBACK if name == ROLLBACK else MIXED_VERSIONS_KEY
 
 
 def _words(name: str, run: RealRun) -> str:

@@ -53,9 +53,9 @@ RATE_MAX = 100.0
 PAIR = 2
 """A comparison needs this many clusters, one for each version."""
 CLUSTERS_MAX = 10
-"""A question usually has at most this many clusters, which hold the five pairs that can attribute a failure."""
+"""A question usually has at most this many clusters. They hold five pairs, the fewest that prove a failure new."""
 GAP_SHARE = 0.05
-"""Each cluster that starts delays the next group of runs by this share of its own planned length."""
+"""After a group of runs starts, the next group waits for this share of those runs' total planned length."""
 WITHOUT_VERDICT_SHARE = 0.25
 """If more than this share of some runs has no verdict, the next ones execute one pair at a time."""
 
@@ -79,7 +79,7 @@ class RealRun(ObservedRun):
         directory = parent / entry.folder
         spec, _ = load_spec(directory)
         is_starved = is_doubtful(entry, spec)
-        if spec.heal == "all":  # Otherwise only the seed can reproduce the schedule.
+        if spec.heal == "all":  # If some faults are not healed, only the seed can reproduce the schedule.
             schedule = Schedule.load(directory / SCHEDULE_FILE)
             spec = replace(spec, nemesis=[], swarm=0, faults=list(schedule.faults))
         worst_first = sorted(entry.anomalies, key=lambda signature: signature != entry.sign)
@@ -229,9 +229,9 @@ class Runs:
             raise
 
     def pairs_that_fit(self, ended: Sequence[ObservedRun]) -> int:
-        """Return how many pairs can run at once, if they use as much as these runs. The hunt's limit is the most.
+        """Return how many pairs can run at once within the hunt's limit, if they need the resources of ``ended``.
 
-        The first of the runs is the one whose failure is being repeated.
+        The first run of ``ended`` is the one whose failure is being repeated.
         """
         uses = [run.entry.use for run in ended if isinstance(run, RealRun) and run.entry and run.entry.use]
         has_unmeasured_run = len(uses) < len(ended)
@@ -290,7 +290,8 @@ class Runs:
 
         A cluster needs the most CPU time while it starts, so the groups start one after another.
         """
-        gap_s = min(max(GAP_S), GAP_SHARE * total_length_s)
+        longest_gap_s = max(GAP_S)
+        gap_s = min(longest_gap_s, GAP_SHARE * total_length_s)
         with self._starting:
             now = time.monotonic()
             start = max(now, self._next_start)
@@ -316,7 +317,7 @@ class Runs:
 
 
 def plain_run(space: SearchSpace, seed: int, time_limit: float) -> RunSpec:
-    """Return a run of the most telling workload without faults, at a pace that two clusters at once can keep."""
+    """Return a fault-free run of the best workload, at a rate that two clusters at once can sustain."""
     best_workload = telling(space.workloads)[0]
     spec = replace(space.base, seed=seed, workload=best_workload)
     fewest_nodes = min(spec.nodes, space.system.nodes_min)

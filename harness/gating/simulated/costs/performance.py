@@ -1,4 +1,8 @@
-"""The gate's question "Did it get slower?": runs both versions in pairs until each metric is decided."""
+"""The gate's question "Did it get slower?": runs both versions in pairs until each metric is decided.
+
+A *trial* collects the pairs of one setup. A *series* has one metric's values in those pairs. A *look* tests the
+series that are still undecided, each time that the number of pairs reaches one of ``LOOKS``.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +65,7 @@ from harness.planning.system_under_test import SystemUnderTest
 from harness.storage.store import slug
 from splitbrain_io.english import count, listing
 
-IDENTICAL = 2
+IDENTICAL_PAIRS = 2
 """After this many pairs in which every step had the same time, equal values need no test. One pair is enough if
 the versions differ in no setup.
 """
@@ -71,7 +75,7 @@ SERIES_MAX = 8
 """One scenario measures at most this many series, including its stalls."""
 FIELD_BYTES = 20
 """If messages have gained a field, each may grow by this much on top of the default tolerance."""
-COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
+MESSAGE_SERIES_OF = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
 """This maps each metric that counts bytes to the series that counts the same messages."""
 BASE_SIDE = 0
 """The base's run has this index in a pair."""
@@ -99,7 +103,8 @@ class _ShortTrial(CostTrial[Measurements]):
         Trials that lack a first confidence interval come first, then those that look worse, and then the others.
         Within the first and the last group, the trial that wants the fewest pairs comes first.
         """
-        lacks_interval = self.wanted <= LOOKS[1]
+        pairs_for_first_interval = LOOKS[1]
+        lacks_interval = self.wanted <= pairs_for_first_interval
         if lacks_interval:
             return 0, self.wanted
         if self._looks_worse and self.wanted <= sequential.PATIENCE:
@@ -115,11 +120,11 @@ class _ShortTrial(CostTrial[Measurements]):
             self.look()
 
     def _reopen_peers(self) -> None:
-        """Make all short trials want ``IDENTICAL`` pairs. One is not enough once the versions differ anywhere."""
+        """Make all short trials want ``IDENTICAL_PAIRS``. One pair is too few once the versions differ anywhere."""
         for trial in self.peers:
-            has_too_few = max(trial.begun, trial.wanted) < IDENTICAL
+            has_too_few = max(trial.begun, trial.wanted) < IDENTICAL_PAIRS
             if has_too_few and not trial.error:
-                trial.wanted = IDENTICAL
+                trial.wanted = IDENTICAL_PAIRS
                 trial.results = {}
 
     def look(self, *, last: bool = False) -> None:
@@ -141,7 +146,8 @@ class _ShortTrial(CostTrial[Measurements]):
             tested = sequential.look(with_floor(name), values, tolerance, significance, last=last)
             if is_identical and all(old == new for old, new in values):
                 tested = sequential.unchanged(tested)
-            if tested.outcome == "unsure" and (tested.low or 0) > tested.tolerance:
+            least_growth = tested.low or 0
+            if tested.outcome == "unsure" and least_growth > tested.tolerance:
                 self._looks_worse = True
             result = self._result_of(tested, when)
             self.results[key] = result._replace(setup=str(self.setup), rejections=rejections)
@@ -159,10 +165,10 @@ class _ShortTrial(CostTrial[Measurements]):
         """Return the share by which a series may grow. The default for bytes has room for new fields."""
         name, when = key
         tolerance = METRICS[name].allowed(self.tolerances)
-        if name not in COUNTED_BY or name in self.tolerances:
+        if name not in MESSAGE_SERIES_OF or name in self.tolerances:
             return tolerance
         base_bytes = median(old for old, _ in series[key])
-        base_messages = median(old for old, _ in series[COUNTED_BY[name], when])
+        base_messages = median(old for old, _ in series[MESSAGE_SERIES_OF[name], when])
         if not base_bytes:
             return tolerance
         return tolerance + round(self.field_bytes * base_messages / base_bytes, 2)
@@ -207,11 +213,11 @@ def answer(
     stress = StressTrials(setups_with_faults, changed, tolerances)
     _run_pairs(inquiry, [*long, *short, *stress.all], stress.update)
 
-    unmeasured = list(_unmeasured([*short, *long]))
+    unmeasured = list(_unmeasured_warnings([*short, *long]))
     measured_stress = [trial for trial in stress.all if trial.pairs]
     long = [*measured_stress, *long]
     for trial in short:
-        was_cut_short = trial.wanted or trial.error
+        was_cut_short = trial.wanted > 0 or trial.error
         if trial.pairs and was_cut_short:
             trial.look(last=True)
     short_results = [result for trial in short for result in trial.results.values()]
@@ -259,7 +265,7 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
             stress_until = min(stress_until, time.monotonic() + stress_s)
         name = f"{trial.setup}, pair {number}{trial.suffix}"
         running[name] = turn
-        seed = Streams(inquiry.seed).stream(name).bits() >> 1
+        seed = Streams(inquiry.seed).stream(name).bits() >> 1  # 63 bits fit in a signed 64-bit integer.
         spec = replace(trial.setup.spec, seed=seed)
         measure_both = partial(trial.measure, spec, trial.setup.scenario, inquiry.base)
         work = partial(_measure_in_time, measure_both, inquiry.left_s())
@@ -315,10 +321,10 @@ def _count_fields(system: SystemUnderTest) -> int:
     return fields
 
 
-def _unmeasured(trials: Sequence[CostTrial[Any]]) -> Iterator[Finding]:
+def _unmeasured_warnings(trials: Sequence[CostTrial[Any]]) -> Iterator[Finding]:
     """Warn of the scenarios that the base does not get through.
 
-    A node that stays behind is no reason: many protocols repair a replica only when a request needs it.
+    A node that stays behind gets no warning: many protocols repair a replica only when a request needs it.
     """
     stuck = [trial for trial in trials if trial.base_always_stalls and not _base_stays_behind(trial)]
     if not stuck:

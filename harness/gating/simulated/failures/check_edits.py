@@ -8,7 +8,7 @@ from pathlib import Path
 
 from checkers import registry as checkers
 from harness.gating.answers import Finding, SourceRange
-from harness.gating.versions.change import PROSE, Change
+from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.gating.versions.edits import Edit
 from harness.planning.checks import FIELDS, INVARIANTS, Transfer, counterpart, shape
 from harness.planning.reach import Definition, Reach, parts
@@ -147,7 +147,9 @@ def harness_edits(change: Change) -> Iterator[Finding]:
             text=f"The change edits the harness. {ONLY_NEW}", level="warning", details=[", ".join(names)]
         )
     for file in change.files:
-        is_script = file.suffix not in (*PROSE, ".py") and b"gate" in (before := change.before(file))
+        may_be_script = file.suffix not in (*DOCUMENTATION_SUFFIXES, ".py")
+        before = change.before(file) if may_be_script else b""
+        is_script = b"gate" in before
         for number, line in enumerate(file.read_bytes().splitlines() if is_script else (), 1):
             if b"--tolerance" in line and line not in before.splitlines():
                 places = [SourceRange(str(file), number, number)]

@@ -109,7 +109,7 @@ class ChangeHunter:
         self.runner = open_runner(self.scheduler, Store(inquiry.directory), known_failures, LONG_RUN_LIMITS)
 
         self.minimum = MinimumWork()
-        """The first turn has no minimum. ``resume`` sets that of the whole hunt."""
+        """The hunt must do this much work. There is no minimum until ``resume`` begins its second turn."""
         self.hunted_s = 0.0
         """The hunt has run for this many seconds, without the pause between its turns."""
         self._began = time.monotonic()
@@ -118,7 +118,8 @@ class ChangeHunter:
 
     def run(self, inquiry: Inquiry) -> None:
         """Hunt until the time is up, a new failure is found, or a run is aborted."""
-        workers = inquiry.pool() if inquiry.copies else inquiry.jobs
+        uses_dask = bool(inquiry.copies)
+        workers = inquiry.pool() if uses_dask else inquiry.jobs
         try:
             self.runner.run(workers)
         except KeyboardInterrupt:
@@ -131,7 +132,7 @@ class ChangeHunter:
         self._began = time.monotonic() - self.hunted_s
         self.scheduler.extend(inquiry.until - self._first_deadline)
         self._adjust_extra_time()
-        # The first turn has recorded itself as a whole hunt, and the second one will record both turns.
+        # The first turn is in the trend file as if it were a whole hunt. The second will record both turns.
         (self.runner.folder.parent / TREND_FILE).unlink()
         self.run(inquiry)
 
@@ -159,8 +160,9 @@ class ChangeHunter:
         return bool(self.aborted) or self.new_failure is not None
 
     def _record_run(self, spec: RunSpec, entry: Entry) -> None:
-        # If no checker is responsible for the verdict "unknown", the run did not get as far as being checked.
-        if entry.verdict == "unknown" and not entry.undecided:
+        undecided_checker = entry.undecided
+        ended_before_checks = entry.verdict == "unknown" and not undecided_checker
+        if ended_before_checks:
             self.aborted = f"{self.directory_of(entry)}: {entry.why}"
         elif entry.verdict == "invalid":
             is_new = self.origins.is_new(spec, entry.sign)
@@ -361,7 +363,7 @@ def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
     if hunter.aborted:
         return Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
     for entry in hunter.runner.entries.values():
-        could_not_run = entry.failed or entry.refused
+        could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
         if could_not_run and not _retries_known_failure(entry.number):
             return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
     if hunter.origins.undecided:

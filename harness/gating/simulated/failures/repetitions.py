@@ -1,7 +1,7 @@
 """Repeats a simulated failure on the base and on the change, so that gating/attribution.py can decide its origin.
 
 A change of timing gives every seed another run, so the base may pass the failing run and still have the defect. Each
-round of repetitions therefore runs the same schedule with another seed. An arm is one of the versions that it runs.
+round of repetitions therefore runs the same schedule with another seed. An *arm* is a version that a round runs.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
-SHORT = RoundLimits(if_known=8, if_unknown=40, if_leaning=80)
+SHORT_RUN_ROUNDS = RoundLimits(if_known=8, if_unknown=40, if_leaning=80)
 """These limits apply to the rounds that repeat a short run."""
-LONG = RoundLimits(if_known=3, if_unknown=10, if_leaning=20)
+LONG_RUN_ROUNDS = RoundLimits(if_known=3, if_unknown=10, if_leaning=20)
 """A long run gets fewer rounds, because each takes longer."""
 ERROR = "run:error"
 """A run that could not be completed has this signature in place of an anomaly."""
@@ -99,7 +99,8 @@ class FailureOrigins(SimulatedExperiment):
 
     def _rounds_blame_change(self, spec: RunSpec, signature: str) -> bool:
         """Repeat a failed run on both versions, and return whether any of its anomalies is new."""
-        self.limits = SHORT if spec.short_ns else LONG
+        is_short_run = bool(spec.short_ns)
+        self.limits = SHORT_RUN_ROUNDS if is_short_run else LONG_RUN_ROUNDS
         anomalies = list(dict.fromkeys([signature, *signatures_of(spec)]))
         cases = self.attribute(ObservedRun(spec, anomalies=anomalies), arms=ALONE)
         self._examined += cases
@@ -131,7 +132,7 @@ def execute(spec: RunSpec) -> tuple[Plan, Recording, list[Result]]:
     with within(LIMITS):
         plan = make_plan(spec)
         recording = Recording(plan, None)
-        recording.make(None)
+        recording.make(on_progress=None)
         return plan, recording, recording.results()
 
 

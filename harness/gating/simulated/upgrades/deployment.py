@@ -1,7 +1,8 @@
 """Answers the gate's question "Can it be deployed?" (docs/gate-reference.md).
 
 It compares the two versions' formats, simulates upgrades and rollbacks, and upgrades a built-in protocol as real
-processes. Each break is one finding, however many of the three show it.
+processes. A *break* is an incompatibility between the versions. Each is one finding, however many of the three
+checks show it. A *carrier* is a type of message or record, written as ``kind:tag``.
 """
 
 from __future__ import annotations
@@ -37,11 +38,11 @@ from nodes.description import System
 from splitbrain_io.english import count
 from splitbrain_io.platforms import is_linux
 
-MIXED = "mixed-versions"
+MIXED_VERSIONS_KEY = "mixed-versions"
 """A failure has this key if it needs both versions, although each can decode what the other writes."""
-REAL_S = 60.0
+REAL_UPGRADE_S = 60.0
 """With less time left than this, real nodes run only if nothing else can check the change."""
-TEXTS: dict[Origin, str] = {
+TEXT_BY_ORIGIN: dict[Origin, str] = {
     "old": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
     "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
     "mixed": "An upgrade or a rollback fails, although each version passes alone",
@@ -64,7 +65,8 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
     space = upgrade_space(inquiry)
     can_be_real = is_built_in(inquiry.spec) and is_linux()
     has_static_break = breaks.has_failure
-    runs_real = can_be_real and not has_static_break and (host_changed or inquiry.left_s() >= REAL_S)
+    is_real_worthwhile = host_changed or inquiry.left_s() >= REAL_UPGRADE_S
+    runs_real = can_be_real and not has_static_break and is_real_worthwhile
     simulation, real = _run_upgrades(inquiry, space, breaks, runs_real=runs_real, needs_real=host_changed)
     findings = breaks.findings()
     if real is not None:
@@ -204,7 +206,7 @@ class _Breaks:
     def _add_failure(self, origin: Origin, case: FailureCase) -> None:
         run = case.shown[CHANGE] if origin == "new" else case.run
         directory = self._repeat_with_files(run.spec)
-        finding = _run_finding(origin, case, MIXED, directory, run.why)
+        finding = _run_finding(origin, case, MIXED_VERSIONS_KEY, directory, run.why)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         cause = self._break_without_run() if origin == "mixed" else None
         if cause is None:
@@ -234,7 +236,7 @@ class _Breaks:
 
 
 def _format_finding(difference: FormatDifference) -> Finding:
-    # A type with a new tag is listed under both.
+    # A type whose tag has changed is listed under its old and its new tag, but these are not other types.
     others = [] if difference.key in difference.carriers else difference.carriers[1:]
     return Finding(
         text=difference.text,
@@ -247,7 +249,7 @@ def _format_finding(difference: FormatDifference) -> Finding:
 
 def _run_finding(origin: Origin, case: FailureCase, key: str, directory: Path, why: str) -> Finding:
     """Describe a failed run. Only an incompatibility gets the ``key``, by which the user can accept it."""
-    finding = finding_of_run(directory, case.failure.sign, f"{TEXTS[origin]}.", why)
+    finding = finding_of_run(directory, case.failure.sign, f"{TEXT_BY_ORIGIN[origin]}.", why)
     finding.level = "failure" if origin in ("new", "mixed") else "warning"
     finding.key = key if origin == "mixed" else ""
     finding.is_undecided = origin == "undecided"
@@ -261,9 +263,9 @@ def _run_finding(origin: Origin, case: FailureCase, key: str, directory: Path, w
 def _real_finding(origin: Origin, case: FailureCase, *, host_changed: bool) -> Finding:
     """Describe a failed upgrade of real nodes."""
     run = case.run
-    kind = case.failure.sign
-    # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
-    key = f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED
+    signature = case.failure.sign
+    # With an unchanged host, a simulation may find the same break under another seed, so both use the same key.
+    key = f"host:{signature}" if host_changed and signature != BEHAVIOR else MIXED_VERSIONS_KEY
     finding = _run_finding(origin, case, key, run.directory, run.why)
     finding.details.insert(0, "The nodes ran as real processes.")
     return finding

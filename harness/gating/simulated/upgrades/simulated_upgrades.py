@@ -24,7 +24,12 @@ from harness.diagnosis.severity import signatures
 from harness.errors import HarnessError, one_line
 from harness.gating.answers import Inquiry
 from harness.gating.attribution import BASE, CHANGE, UPGRADING, FailureCase, ObservedRun, Origin, Round
-from harness.gating.simulated.failures.repetitions import ERROR, SHORT, SimulatedExperiment, execute
+from harness.gating.simulated.failures.repetitions import (
+    ERROR,
+    SHORT_RUN_ROUNDS,
+    SimulatedExperiment,
+    execute,
+)
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes.recipe import upgrading
 from harness.hunting.recipes.simulated.short_runs import short_run
@@ -141,7 +146,7 @@ class _Upgrades(SimulatedExperiment):
 
     def cases(self, failed: UpgradeRun, runs: int) -> list[FailureCase]:
         """Examine the failure of the ``runs``-th run."""
-        self.limits = SHORT._replace(if_unknown=SHORT.if_unknown + DRAWN_PER_RUN * runs)
+        self.limits = SHORT_RUN_ROUNDS._replace(if_unknown=SHORT_RUN_ROUNDS.if_unknown + DRAWN_PER_RUN * runs)
         self._until = max(self._inquiry.until, time.monotonic()) + ROUNDS_S
         self._until_cpu = time.process_time() + ROUNDS_S
         return self.attribute(
@@ -151,7 +156,7 @@ class _Upgrades(SimulatedExperiment):
     def repeat(self, run: ObservedRun, arms: Sequence[str], done: int) -> Sequence[Round]:
         if time.monotonic() > self._until or time.process_time() > self._until_cpu:
             return []
-        if done < SHORT.if_unknown:
+        if done < SHORT_RUN_ROUNDS.if_unknown:
             return super().repeat(run, arms, done)
         return [self.round_of(_upgrade_spec(self._space, run.spec.seed + ENOUGH + done), arms)]
 
