@@ -39,7 +39,7 @@ from harness.gating.results.decision import (
 )
 from harness.gating.results.minimum_work import FIRST_TURN_SHARE, MinimumWork
 from harness.gating.simulated.costs import performance
-from harness.gating.simulated.coverage import guiding_values, required_cases, untested
+from harness.gating.simulated.coverage import guiding_values, required_cases, unexecuted_statements
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
 from harness.gating.simulated.failures import base_checks, correctness
 from harness.gating.simulated.mutation import selection
@@ -236,7 +236,7 @@ class ChangeGate:
         time that they leave.
         """
         deadline = time.monotonic() + self._budget_s
-        changed_statements = untested.statements(protocol.edits)
+        changed_statements = unexecuted_statements.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
         with seldom_collecting():  # Syntax trees have many objects, but no cycles for the collector to find.
             node_edits = selection.of_nodes(protocol.spec, protocol.edits)
@@ -371,7 +371,7 @@ class ChangeGate:
         all_edits = [edit for protocol in protocols for edit in protocol.edits]
         edits = list(dict.fromkeys(all_edits))
         if edits:
-            answer = untested.answer(
+            answer = unexecuted_statements.answer(
                 edits, self._executed, required=self.require_tested, risky=self._node_edits
             )
             self._exercise_evidence.add_to(answer, self._executed)

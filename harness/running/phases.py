@@ -26,14 +26,14 @@ from harness.running.clients.leader_routing import LeaderRouting
 from harness.running.clients.request_needs import RequestNeeds
 from harness.running.drivers.calls_without_faults import DriverCalls
 from harness.running.drivers.user_functions import Functions
-from harness.running.ending.endings import awaited_write, ending_of
+from harness.running.ending.quiet_period import awaited_write, ending_of
 from harness.running.ending.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
 from harness.running.faults.crash_point_counts import PointTally
 from harness.running.faults.nemesis_driver import AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
 from harness.running.faults.point_sweep import Sweeping
 from harness.running.recording.history_checksums import Ledger
-from harness.running.verdict.online_checking import OnlineChecks, Until
 from harness.running.verdict.self_checks import Attempts, Outcomes, raise_on, unhealed
+from harness.running.verdict.stop_at_first_violation import OnlineChecks, Until
 from nodes.description import Translate
 from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit

@@ -44,8 +44,8 @@ from harness.running.recording.resource_use import ResourceMeter, Use, mark_of
 from harness.running.recording.write_outages import outages_s
 from harness.running.verdict.adjustments import CheckedRun, adjust
 from harness.running.verdict.checking import Monitors, run_checkers
-from harness.running.verdict.online_checking import OnlineChecks, online_checkers
 from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
+from harness.running.verdict.stop_at_first_violation import OnlineChecks, online_checkers
 from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic

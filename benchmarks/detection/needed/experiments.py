@@ -20,8 +20,8 @@ from benchmarks.earlier import ROOT
 from harness.gating.answers import Inquiry
 from harness.gating.simulated.costs import performance
 from harness.gating.simulated.costs.paired_runs import WORSE, CostTrial
-from harness.gating.simulated.coverage import guiding_values, untested
-from harness.gating.simulated.failures.read_settings import read_settings
+from harness.gating.simulated.coverage import guiding_values, unexecuted_statements
+from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS, REPEATED
 from harness.gating.simulated.mutation import selection
 from harness.gating.versions.change import Change
@@ -80,7 +80,7 @@ def needs_recipe(name: str, spec: RunSpec, base: str) -> bool:
     changed = edits_since(base)
     settings = drawn_settings(space.system).intersection(read_settings(changed, open_settings(space)))
     space = replace(space, focused_settings=tuple(sorted(settings)))
-    with probing(untested.statements(changed)) as probes:
+    with probing(unexecuted_statements.statements(changed)) as probes:
         of_nodes = selection.of_nodes(spec, changed)
         probes.profile(guiding_values.sites(Change(ROOT, Path(base)), of_nodes, selection.node_files(spec)))
         return finds_more(name, space, base)
@@ -118,7 +118,7 @@ def worse_scenarios(spec: RunSpec, base: str, is_kept: Callable[[str], bool]) ->
     changed = edits_since(base)
     with (
         tempfile.TemporaryDirectory() as directory,
-        probing(untested.statements(changed)),
+        probing(unexecuted_statements.statements(changed)),
         patch.object(performance, "_run_pairs", run_kept),
     ):
         inquiry = Inquiry(spec, base, 1, 1, Path(directory), time.monotonic() + UNLIMITED_S, lambda _: None)

@@ -33,7 +33,7 @@ from harness.running import phases
 from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter
 from harness.running.drivers.user_functions import Functions
-from harness.running.verdict.online_checking import Until
+from harness.running.verdict.stop_at_first_violation import Until
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
 

@@ -28,7 +28,7 @@ from harness.campaigns.executing.cluster_concurrency import is_timing
 from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signatures, timing_signatures
 from harness.errors import HarnessError, UsageError, one_line
-from harness.hunting.search_space.run_length import Expiry
+from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.hunting.search_space.space import trial_nodes
 from harness.live import cut_off
 from harness.live.cluster import LiveCluster
@@ -47,7 +47,7 @@ from harness.running.recording.history_checksums import Ledger
 from harness.running.recording.history_recorder import Recorder
 from harness.running.verdict.checking import run_checkers
 from harness.running.verdict.client_mistakes import never_served, text_for_integer
-from harness.running.verdict.online_checking import OnlineChecks
+from harness.running.verdict.stop_at_first_violation import OnlineChecks
 from harness.storage.trace_file import Elections
 from splitbrain_loader import UserFileError
 from workloads import drivers

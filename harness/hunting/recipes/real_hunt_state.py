@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from harness.hunting.search_space.roles import Role
-from harness.hunting.search_space.run_length import Expiry
+from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.planning.spec import RunSpec
 
 VARIANT_TRIES = 3

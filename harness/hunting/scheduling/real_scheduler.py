@@ -35,7 +35,7 @@ from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.search_space import load
-from harness.hunting.search_space.run_length import Expiry, needed_s, with_granted_ttl
+from harness.hunting.search_space.run_length_for_leases import Expiry, needed_s, with_granted_ttl
 from harness.hunting.search_space.space import AT_START, SearchSpace, runnable, tried
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

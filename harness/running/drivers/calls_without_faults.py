@@ -16,8 +16,8 @@ from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.planning.timeouts import allowance_s, final_reads_ns
 from harness.running.clients.client_threads import Interpreter
+from harness.running.drivers.call_errors_and_bugs import raised
 from harness.running.drivers.stack import Call
-from harness.running.drivers.threaded_call import raised
 from harness.running.drivers.user_functions import Functions
 from harness.running.faults.nemesis_driver import AwaitedCalls
 from harness.runtime import Runtime

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from checkers.runs.assertions import Conclusion
 from harness.errors import UserCodeError
 from harness.planning.spec import SECOND
+from harness.running.drivers.call_errors_and_bugs import Attempt, described
 from harness.running.drivers.stack import Call
-from harness.running.drivers.threaded_call import Attempt, described
 
 PATIENCES_MAX = 2.5
 """a failure that keeps changing is watched for this many times the patience"""

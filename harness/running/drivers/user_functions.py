@@ -20,10 +20,16 @@ from harness.planning.run_options import CHECK_TIMEOUT_S, EVENTUALLY_S, INIT_TIM
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.planning.timeouts import check_patience_s
+from harness.running.drivers.call_errors_and_bugs import (
+    Attempt,
+    attempt,
+    described,
+    is_raised_by_itself,
+    raised,
+)
 from harness.running.drivers.eventually import CheckTimes, EventuallyCheck
 from harness.running.drivers.failed_assertion import TEXT_MAX, recordable_text
 from harness.running.drivers.stack import Call, Reachable, Stack
-from harness.running.drivers.threaded_call import Attempt, attempt, described, is_raised_by_itself, raised
 from harness.running.recording.history_checksums import Sink
 from workloads.drivers import NAME
 from workloads.port import Workload

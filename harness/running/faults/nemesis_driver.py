@@ -21,7 +21,7 @@ from harness.running.faults.point_crashes import Applied, PointCrashes
 from harness.running.faults.point_holds import PointHolds
 from harness.running.faults.point_sweep import Sweep, Sweeping
 from harness.running.recording.history_checksums import Ledger
-from harness.running.verdict.online_checking import OnlineChecks
+from harness.running.verdict.stop_at_first_violation import OnlineChecks
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points
 from nemeses.family import LIFE, NEW_LEADER, REACHABLE, Family, not_felt

@@ -17,8 +17,8 @@ from harness.running.verdict.client_activity import with_client_activity
 from harness.running.verdict.client_mistakes import with_type_hint
 from harness.running.verdict.dropped_output import dropped_output
 from harness.running.verdict.durability_hints import with_durability_assumptions
-from harness.running.verdict.quoted_logs import with_safe_examples
 from harness.running.verdict.rejected_cas import with_rejected_cas
+from harness.running.verdict.startup_log_redaction import with_safe_examples
 from harness.running.verdict.storm_results import storm_results
 from harness.running.verdict.unused_versions import unused_versions
 

@@ -11,7 +11,7 @@ from harness.gating.answers import Answer
 from harness.gating.output import reports
 from harness.gating.results.decision import CORRECT, Section
 from harness.gating.simulated.failures.correctness import tolerated_by
-from harness.running.verdict.quoted_logs import EXAMPLE_MAX, with_safe_examples
+from harness.running.verdict.startup_log_redaction import EXAMPLE_MAX, with_safe_examples
 from tests.checkers.histories import History, types
 from tests.checkers.traces import judge
 from tests.text import mentions

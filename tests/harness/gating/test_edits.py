@@ -8,7 +8,7 @@ from textwrap import dedent, indent
 
 import pytest
 
-from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.versions.edits import TOP_LEVEL, edits
 from harness.sim import probes
 from splitbrain_loader.references import module_of
@@ -91,7 +91,9 @@ def test_constants_and_renamed_functions_are_changes():
 
 def test_a_function_below_a_top_level_condition_is_measured():
     source = b"if True:\n    def step():\n        return 1\n"
-    assert untested.statements(edits("core.py", source, source.replace(b"1", b"2"))) == [("core.py", 3)]
+    assert unexecuted_statements.statements(edits("core.py", source, source.replace(b"1", b"2"))) == [
+        ("core.py", 3)
+    ]
 
 
 KINDS = dedent("""\
@@ -147,7 +149,7 @@ def test_probes_mark_exactly_the_executed_statements(tmp_path, n, result, missed
     module = module_of(str(file))
     code = module.Core.step.__code__
     signatures = {5, 11, 15, 32}
-    wanted = untested.statements(edits(str(file), b"", KINDS.encode()))
+    wanted = unexecuted_statements.statements(edits(str(file), b"", KINDS.encode()))
     with probes.probing(wanted) as marks:
         probes.attach()
         assert module.Core().step(n) == result
@@ -171,11 +173,13 @@ def test_probes_see_what_another_process_executes(tmp_path, after_import):
 def test_an_unexecuted_line_is_a_warning_unless_tests_are_required():
     changed = list(found(BEFORE.replace("n -= 1", "n -= 2").replace("return n", "return +n")).values())
     executed = {("core.py", 9)}
-    answer = untested.answer(changed, executed, required=False)
+    answer = unexecuted_statements.answer(changed, executed, required=False)
     assert answer.verdict == "valid"
     assert [(place.first, place.last) for place in answer.findings[0].places] == [(7, 7)]
-    assert untested.answer(changed, executed, required=True).verdict == "invalid"
-    assert untested.answer(changed, {*executed, ("core.py", 7)}, required=True).verdict == "valid"
+    assert unexecuted_statements.answer(changed, executed, required=True).verdict == "invalid"
+    assert (
+        unexecuted_statements.answer(changed, {*executed, ("core.py", 7)}, required=True).verdict == "valid"
+    )
 
 
 STORE, LOAD, SERVE = "def store():\n    pass\n", "def load():\n    pass\n", "serve()\n"

@@ -10,7 +10,7 @@ import pytest
 
 from harness.campaigns.results import campaign_limitations
 from harness.gating.results.decision import ANNOTATIONS_MAX, CORRECT, EXERCISED, Section
-from harness.gating.simulated.coverage import required_cases, timing_changes, untested
+from harness.gating.simulated.coverage import required_cases, timing_changes, unexecuted_statements
 from harness.gating.simulated.coverage.exercised import ExerciseEvidence, ProtocolComparison, differing_runs
 from harness.gating.versions.change import Change
 from harness.limitations import Kind, Limitation
@@ -40,13 +40,18 @@ def observed(tmp_path):
         edits = change.edits(files[1:])
         wanted = required_cases.of_change(change, edits)
         steps = [runpy.run_path(str(file))["step"] for file in files]
-        with probing(untested.statements(edits), [one.trigger for one in wanted if one.trigger]) as probes:
+        with probing(
+            unexecuted_statements.statements(edits), [one.trigger for one in wanted if one.trigger]
+        ) as probes:
             probes.attach()
             for n in inputs:
                 for step in steps:
                     step(n)
             executed, sightings = probes.executed(), probes.triggers.sightings()
-        reach, answer = ExerciseEvidence("main"), untested.answer(edits, executed, required=False)
+        reach, answer = (
+            ExerciseEvidence("main"),
+            unexecuted_statements.answer(edits, executed, required=False),
+        )
         for number, runs in enumerate(differing):
             reach.add(ProtocolComparison(f"protocol{number}", edits, wanted, runs), sightings)
         reach.add_to(answer, executed)

@@ -21,7 +21,7 @@ from harness.gating.real.executing import runs as real_runs
 from harness.gating.real.executing.repeated_lines import repeated_lines
 from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.failures.findings import report_cases
-from harness.gating.real.failures.rare_failures import RUNS_MAX
+from harness.gating.real.failures.frequency_search import RUNS_MAX
 from harness.gating.real.failures.repetition_queue import QueuedRun, Urgency
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.failures.stronger_schedules import stronger_schedules

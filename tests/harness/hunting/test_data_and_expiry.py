@@ -11,7 +11,7 @@ from harness.hunting.recipes.real import expiry_runs, growth
 from harness.hunting.recipes.real.recipe_time_shares import RECIPES, due_runs
 from harness.hunting.recipes.real_hunt_state import RealState
 from harness.hunting.recipes.recipe import Draft
-from harness.hunting.search_space.run_length import Expiry
+from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.hunting.search_space.space import never_generated, search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams

@@ -19,7 +19,7 @@ from harness.hunting.preparing.preparation import prepare
 from harness.hunting.preparing.workload_trials import Trials
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real import first_pass
-from harness.hunting.search_space.run_length import Expiry, with_granted_ttl
+from harness.hunting.search_space.run_length_for_leases import Expiry, with_granted_ttl
 from harness.hunting.search_space.space import SearchSpace, calibrated, search_space
 from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError

@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from harness.gating.simulated.failures.read_settings import read_settings
+from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.versions.edits import edits
 from harness.hunting.recipes.recipe import Draft, generate
 from harness.hunting.recipes.simulated.recipe_chances import RECIPES

@@ -12,7 +12,7 @@ from harness.planning.random_streams import Stream
 from harness.running.clients.caller import MS, Caller
 from harness.running.clients.client_threads import Interpreter
 from harness.running.recording.history_recorder import Recorder
-from harness.running.verdict.online_checking import Until
+from harness.running.verdict.stop_at_first_violation import Until
 from workloads import register
 from workloads.port import CallTimeoutError
 

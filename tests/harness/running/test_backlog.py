@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.planning.spec import RunSpec
-from harness.running.ending import early_end
+from harness.running.ending import short_run_recovery
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.gossip.core import Gossip
@@ -41,7 +41,7 @@ def test_a_backlog_that_keeps_shrinking_is_no_data_loss(tmp_path, seed):
 
 
 def test_the_wait_for_a_backlog_is_limited(tmp_path, monkeypatch):
-    monkeypatch.setattr(early_end, "BACKLOG", 1)
+    monkeypatch.setattr(short_run_recovery, "BACKLOG", 1)
     assert "divergence" in anomalies(tmp_path)
 
 

@@ -8,9 +8,9 @@ import pytest
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.runs.assertions import CHECK, SLOW_RECOVERY, Assertions, Failure
+from harness.running.drivers.call_errors_and_bugs import Attempt
 from harness.running.drivers.eventually import PATIENCES_MAX, CheckTimes, EventuallyCheck, first_affected
 from harness.running.drivers.stack import Call
-from harness.running.drivers.threaded_call import Attempt
 
 PATIENCE_S = 120
 START_S = 50

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.ending import endings
+from harness.running.ending import quiet_period
 from harness.running.faults.membership_changes import Roster
 from harness.running.run import execute
 from nemeses.fault import Fault
@@ -157,7 +157,7 @@ def test_clients_try_every_node_after_a_change_that_may_still_take_effect(change
         "membership", {"fault": 0, "phase": "stop", "evidence": {"changes": changes, "undone": undone}}
     )
     cluster = SimpleNamespace(nodes=("n0", "n1"), members=("n0",))
-    assert endings.remaining(cluster, SimpleNamespace(faults=history.ops)) == asked
+    assert quiet_period.remaining(cluster, SimpleNamespace(faults=history.ops)) == asked
 
 
 def test_two_faults_may_expel_one_node_at_the_same_moment(tmp_path):

@@ -10,7 +10,7 @@ from harness.live.trace import Follower
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.clients.phase_requests import agree_by
-from harness.running.ending.endings import Ending
+from harness.running.ending.quiet_period import Ending
 from workloads.invocation import Invocation
 
 CLIENT = """

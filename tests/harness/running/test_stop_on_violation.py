@@ -20,7 +20,7 @@ from checkers.result import Result
 from harness.errors import HarnessError
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.run import Outcome, execute
-from harness.running.verdict.online_checking import BackgroundWorker
+from harness.running.verdict.stop_at_first_violation import BackgroundWorker
 from tests.harness.running.fake import install
 
 Patch = pytest.MonkeyPatch

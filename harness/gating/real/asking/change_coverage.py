@@ -12,7 +12,7 @@ from harness.gating.real.changed_lines.breakpoints import MeasuringObstacle, Obs
 from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.real.versions.used_files import Evidence
-from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.coverage import unexecuted_statements
 from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having
 from harness.planning.upgrades import is_upgrade
 from splitbrain_io.english import count, listing
@@ -109,7 +109,7 @@ def _answer_about_lines(subject: Subject, directory: Path, *, required: bool) ->
         return answer
 
     if marks.sources:
-        answer = untested.answer(marks.edits, executed_in_python, required=required, run="run")
+        answer = unexecuted_statements.answer(marks.edits, executed_in_python, required=required, run="run")
     else:
         answer = Answer(summary="")
     if has_compiled_lines:
@@ -132,7 +132,7 @@ def _add_compiled_lines(answer: Answer, compiled: Observed, root: Path, *, requi
     for name, line in sorted(compiled.never_ran):
         places_by_file.setdefault(name, []).append(SourceRange(str(root / name), line, line))
     for name, places in places_by_file.items():
-        answer.findings.append(untested.never_ran(places, name, "run", required=required))
+        answer.findings.append(unexecuted_statements.never_ran(places, name, "run", required=required))
     measured = count(len(compiled.ran) + len(compiled.never_ran), "changed line")
     others = f"; {len(compiled.unmeasured)} more could not be measured" if compiled.unmeasured else ""
     executed = f"The runs executed {len(compiled.ran)} of {measured} of compiled code{others}."

@@ -21,7 +21,7 @@ from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
 from harness.gating.real.executing.runs import PAIR, RealRun
 from harness.gating.real.failures.findings import report_cases
-from harness.gating.real.failures.rare_failures import USUAL_S
+from harness.gating.real.failures.frequency_search import USUAL_S
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import HUNT_SHARE
 from harness.gating.results import skipped

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
 from harness.storage.logs import LOG_FILE
@@ -30,7 +30,7 @@ class Marks:
     def __init__(self, edits: Sequence[Edit] = ()) -> None:
         self.sources: dict[str, bytes] = {}
         self._statements: list[Statement] = []
-        wanted = set(untested.statements(edits))
+        wanted = set(unexecuted_statements.statements(edits))
         for file in sorted({file for file, _ in wanted}):
             with suppress(SyntaxError, ValueError):  # columns do not count the bytes of every encoding
                 self._mark(file, {line for name, line in wanted if name == file})

@@ -28,7 +28,7 @@ from harness.gating.attribution import (
 )
 from harness.gating.real.executing.repeated_lines import are_alike
 from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, Runs
-from harness.gating.real.failures.rare_failures import FrequencySearch
+from harness.gating.real.failures.frequency_search import FrequencySearch
 from harness.gating.real.failures.repetition_queue import QueuedRun, RepetitionQueue, Urgency
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.planning.guest import attempt, with_timing

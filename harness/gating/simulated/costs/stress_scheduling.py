@@ -10,7 +10,7 @@ from harness.gating.simulated.costs.paired_runs import WORSE
 from harness.gating.simulated.costs.resource_decision import LongTrial
 from harness.gating.simulated.costs.stress_escalation import measure_stress
 from harness.gating.simulated.costs.stress_setups import StressSetups
-from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.simulated.measuring.stress_faults import BACKLOGS
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from harness.limitations import MORE_TIME, Kind, Limitation
@@ -28,7 +28,7 @@ class StressTrials:
             for number, setup in enumerate((*setups.usual, *setups.further))
         ]
         self._usual = self.all[: len(setups.usual)]
-        self._statements = len(untested.statements(changed))
+        self._statements = len(unexecuted_statements.statements(changed))
         # A constant or a deletion has an effect although no changed statement runs.
         self._is_traceable = bool(changed) and not any(
             edit.function == TOP_LEVEL or edit.gaps or edit.is_deleted for edit in changed

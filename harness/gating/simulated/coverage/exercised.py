@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from harness.gating.answers import Answer, Finding, Inquiry, SourceRange
 from harness.gating.results.decision import ANNOTATIONS_MAX
-from harness.gating.simulated.coverage import timing_changes, untested
+from harness.gating.simulated.coverage import timing_changes, unexecuted_statements
 from harness.gating.simulated.coverage.required_cases import CoverageCase
 from harness.gating.simulated.failures.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.versions.edits import Edit
@@ -77,7 +77,7 @@ class ExerciseEvidence:
         for compared in unexercised:
             has_warning = any(finding.warns for finding in answer.findings)
             if compared.differing or not has_warning:
-                untested.add_barely_reached(answer, compared.edits, compared.differing or 0)
+                unexecuted_statements.add_barely_reached(answer, compared.edits, compared.differing or 0)
         uncompared = [compared for compared in unexercised if compared.differing is None]
         rarely_differing = [compared for compared in unexercised if compared.differing is not None]
         if uncompared:
@@ -93,7 +93,7 @@ class ExerciseEvidence:
             return False
         if compared.differing:
             return compared.differing >= DIFFERING_MIN
-        all_ran = all(statement in executed for statement in untested.statements(compared.edits))
+        all_ran = all(statement in executed for statement in unexecuted_statements.statements(compared.edits))
         return all_ran and all(case.trigger in self._met_triggers for case in compared.cases)
 
     def _untested_case_warnings(self) -> list[Finding]:

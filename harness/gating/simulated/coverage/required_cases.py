@@ -60,7 +60,7 @@ class _Statement(NamedTuple):
 
 
 def of_change(change: Change, changed: Sequence[Edit]) -> list[CoverageCase]:
-    """Return the cases of these edits. That their new statements must run is left to untested.py."""
+    """Return the cases of these edits. That their new statements must run is left to unexecuted_statements.py."""
     new: list[_Statement] = []
     old: list[_Statement] = []
     others: list[CoverageCase] = []

@@ -24,8 +24,8 @@ from harness.gating.attribution import OLD_FAILURES
 from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, finding_of_run
 from harness.gating.results.minimum_work import ExtraTime, MinimumWork
 from harness.gating.simulated.cause import explanation
-from harness.gating.simulated.failures.read_settings import read_settings
 from harness.gating.simulated.failures.repetitions import FailureOrigins
+from harness.gating.simulated.failures.settings_read_by_change import read_settings
 from harness.gating.versions.edits import Edit
 from harness.hunting.display import HuntProgress
 from harness.hunting.orchestration import open_runner

@@ -18,7 +18,7 @@ from harness.planning.spec import MS, SECOND
 from harness.running import phases
 from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter, is_read
-from harness.running.verdict.online_checking import Until
+from harness.running.verdict.stop_at_first_violation import Until
 from harness.sim.cluster import SimCluster, link_maker
 from harness.sim.node import SimNode
 from nodes import panics

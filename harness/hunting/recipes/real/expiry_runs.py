@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from harness.hunting.recipes.recipe import Draft
 from harness.hunting.search_space import load
-from harness.hunting.search_space.run_length import TTL, Expiry, needed_s
+from harness.hunting.search_space.run_length_for_leases import TTL, Expiry, needed_s
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 from workloads import registry as workloads

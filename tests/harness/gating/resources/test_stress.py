@@ -9,7 +9,7 @@ from harness.gating.simulated.costs.paired_runs import ranked
 from harness.gating.simulated.costs.slowdowns import slowdowns
 from harness.gating.simulated.costs.stress_scheduling import StressTrials
 from harness.gating.simulated.costs.stress_setups import StressSetups
-from harness.gating.simulated.coverage import untested
+from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.simulated.measuring.setups import CostSetup
 from harness.gating.simulated.measuring.stress_faults import CALM, LOSSY, MUTED
 from harness.gating.versions.edits import edits
@@ -71,7 +71,7 @@ def stress(tmp_path, monkeypatch):
         changed = edits(file, *(text.encode() for text in texts.values()))
         setup = partial(CostSetup, spec=RunSpec(system=file, workload="unique-ids", nodes=3, seed=1))
         trials = StressTrials(StressSetups([setup(usual)], list(map(setup, further))), changed, {})
-        with probing(untested.statements(changed)):
+        with probing(unexecuted_statements.statements(changed)):
             for trial in trials.all:
                 while trial.begun < trial.wanted:
                     (scenario, spec), base = trial.setup, str(tmp_path / "old")

@@ -14,11 +14,11 @@ from harness.planning.timeouts import allowance_s, quiet_s, settle_s
 from harness.planning.upgrades import is_upgrade
 from harness.running.clients.client_threads import Interpreter
 from harness.running.clients.phase_requests import is_written
-from harness.running.ending.early_end import ClusterWithPositions, EarlyEnd, UntilWell, await_backlog
 from harness.running.ending.recovery_wait import await_allowance, write_patience_ns
+from harness.running.ending.short_run_recovery import ClusterWithPositions, EarlyEnd, UntilWell, await_backlog
 from harness.running.faults.nemesis_driver import AwaitedWrite
 from harness.running.recording.history_checksums import Ledger
-from harness.running.verdict.online_checking import Until
+from harness.running.verdict.stop_at_first_violation import Until
 from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit
 
