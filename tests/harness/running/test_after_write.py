@@ -13,7 +13,7 @@ from nemeses.fault import Fault
 
 @pytest.fixture(autouse=True)
 def awaits_writes(monkeypatch):
-    for module in ("ending.endings", "phases"):
+    for module in ("ending.quiet_period", "phases"):
         monkeypatch.setattr(
             f"harness.running.{module}.awaited_write", lambda _, reads: AwaitedWrite(reads, 5 * SECOND)
         )
