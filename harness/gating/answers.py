@@ -32,7 +32,7 @@ class Inquiry:
     spec: RunSpec
     """This names the working tree's protocol and has the user's options. Its other fields have their defaults."""
     base: str
-    """The version before the change is given as a value for ``RunSpec.version`` and ``RunSpec.upgrade_from``."""
+    """This is the base version, in the form that ``RunSpec.version`` and ``RunSpec.upgrade_from`` accept."""
     seed: int
     jobs: int
     directory: Path
@@ -144,7 +144,9 @@ class Answer(msgspec.Struct, kw_only=True):
     tolerated: list[str] = []
     """Each line names something that the runs tolerated, such as crashes and restarts."""
     notable: list[str] = []
-    """Each line names something tolerated that the change has made more frequent, or that weakens the verdict."""
+    """A reviewer should see these tolerated events, because they weaken the verdict or the change has made them more
+    frequent. The lines are worded separately from those of ``tolerated``.
+    """
 
     def lacking(self, *effects: Effect) -> list[Limitation]:
         """Return the limitations that have one of these effects, the most important first."""

@@ -56,7 +56,7 @@ class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknow
     identify_byzantine: bool = False
     """Whether runs with Byzantine faults must yield proof against each Byzantine node."""
     max_outage_fraction: Share | None = None
-    """The fraction of any run's main phase in which no request may be served."""
+    """The largest fraction of a run's main phase that may pass without service."""
 
     min_bite = property(lambda self: self.min_effective)  # Earlier releases had this name.
     _released_keywords: ClassVar = {"min_bite": "min_effective"}
@@ -170,6 +170,7 @@ def judge(
     _check_known_failures(gate, known, checklist)
     for cell in expected_failure_results(entries):
         checklist.add(f"{cell.name} caught", describe(cell), met=cell.caught, code=INVALID)
+    # A hunt's unconfirmed failures are the only such limitations. They share a name, even if found after preparation.
     for limitation in having(limitations, Effect.INCONCLUSIVE):
         checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
     if not entries and not has_short_runs:
@@ -318,7 +319,7 @@ def _check_convergence(gate: Gate, total: Figures, entries: Sequence[Entry], che
             code=INVALID,
             violating=(entry for entry in entries if (entry.max_convergence_s or 0) > maximum_s),
         )
-    elif any(entry.compared for entry in entries):
+    elif _checked_for_stale_reads(entries):
         stale = [entry for entry in entries if "convergence:too-late" in entry.anomalies]
         checklist.add(
             "runs with reads that were too old",
@@ -327,6 +328,11 @@ def _check_convergence(gate: Gate, total: Figures, entries: Sequence[Entry], che
             code=INVALID,
             violating=stale,
         )
+
+
+def _checked_for_stale_reads(entries: Sequence[Entry]) -> bool:
+    """Return whether the checker ``convergence`` ran in any of these runs."""
+    return any(entry.compared for entry in entries)
 
 
 def _check_leader_changes(gate: Gate, entries: Sequence[Entry], checklist: _Checklist) -> None:
@@ -363,10 +369,18 @@ def _check_byzantine_identified(gate: Gate, entries: Sequence[Entry], checklist:
     runs = _byzantine_runs(entries)
     if not runs:
         return
-    missed = [run for run in runs if not run.identified or run.identified != run.byzantine]
+    missed = [run for run in runs if not _identified_its_byzantine_nodes(run)]
     name = "runs that identified every Byzantine node"
     text = f"{name}: {len(runs) - len(missed)} of {len(runs)}"
     checklist.add(name, text, met=not missed, code=UNKNOWN, violating=missed)
+
+
+def _identified_its_byzantine_nodes(run: Entry) -> bool:
+    identified_nodes = run.identified
+    byzantine_nodes = run.byzantine
+    if not identified_nodes:  # Both lists are empty if the checker ``accountability`` did not run.
+        return False
+    return identified_nodes == byzantine_nodes
 
 
 def _byzantine_runs(entries: Sequence[Entry]) -> list[Entry]:
@@ -391,7 +405,7 @@ def _unmeasured_criteria(
     reasons = {}
     if total.max_recovery_s is None:
         reasons["max_recovery_s"] = "no healed fault was followed by a success before the next fault"
-    if total.max_convergence_s is None and not any(entry.compared for entry in entries):
+    if total.max_convergence_s is None and not _checked_for_stale_reads(entries):
         reasons["max_convergence_s"] = "these workloads do not compare replicas"
     if all(entry.outage_fraction is None for entry in entries):
         reasons["max_outage_fraction"] = "no requests were sent"
@@ -408,7 +422,11 @@ def _unmeasured_criteria(
 
 
 def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _Checklist) -> None:
-    """Check the reruns of those known failures that this campaign covers."""
+    """Check the reruns of those known failures that this campaign covers.
+
+    ``known`` has the status of each known failure, and also of each failure that is new in this campaign.
+    """
+    # A failure counts against the campaign only if the campaign requires its configuration to pass.
     covered = [failure for failure in known if failure.counts]
     known_before = [failure for failure in covered if failure.state != "new"]
     if known_before:
@@ -420,8 +438,9 @@ def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _C
             code=INVALID,
             violating=recurred,
         )
-    # A new failure has a name only if it occurred in the rerun of a known one.
-    new_in_reruns = [failure for failure in covered if failure.state == "new" and failure.name]
+    new_failures = [failure for failure in covered if failure.state == "new"]
+    # A new failure that occurred in the rerun of a known one has that one's name. Other new failures have no name.
+    new_in_reruns = [failure for failure in new_failures if failure.name]
     if new_in_reruns:
         checklist.add(
             "other failures beside known ones",

@@ -46,7 +46,8 @@ def fill_entry(entry: Entry, spec: RunSpec, outcome: Outcome, directory: Path) -
         entry.undecided = next((result.checker for result in results if result.verdict == "unknown"), "")
     else:
         entry.anomalies = _signatures_in(results)
-        entry.reason = next((result.reason for result in warned(results)), "")
+        warning_codes = (result.reason for result in warned(results))
+        entry.reason = next(warning_codes, "")
     if outcome.verdict != "valid":
         warning = starvation(outcome.summary, results)
         if warning:
@@ -64,20 +65,24 @@ def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directo
     # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
     entry.anomalies = _signatures_in([result for result in results if result.verdict == "invalid"])
     entry.sign = next(iter(signatures(results)), "")  # The worst comes first.
+    # A liveness failure says only that something happened late or never.
     entry.is_liveness = is_late(entry.sign, results)
     entry.timing = timing_signatures(results)
 
+    # If the failure is about a real node's exit, the title of its diagnosis opens the explanation.
     diagnosis = "" if spec.simulated else opening_of(directory)
     entry.why = f"{diagnosis} {entry.why}".lstrip()
     entry.meaning = diagnosis.rstrip(".") or declared.of_signature(entry.sign, results).meaning
     if not spec.simulated:
         entry.identities = separate_failures(identities(results), entry, spec)
+        # How far an outage exceeded its allowed time shows whether a lack of CPU can explain it.
         entry.overdue_s = overdue_s(results)
 
-    if entry.wanted:
-        entry.caught_by = [signature for signature in entry.anomalies if signature in entry.wanted]
+    expected_signatures = entry.wanted
+    if expected_signatures:
+        entry.caught_by = [signature for signature in entry.anomalies if signature in expected_signatures]
         entry.caught = bool(entry.caught_by)
-    else:
+    else:  # If no signature is named, any failure counts as caught.
         entry.caught_by = list(entry.anomalies)
         entry.caught = True
 
@@ -86,7 +91,8 @@ def _add_coverage(entry: Entry, spec: RunSpec, results: Sequence[Result]) -> Non
     """Add what the checkers covered and measured."""
     entry.scope = CheckedScope.of(results)
     if entry.scope.short_faults:  # The faults were too short to check availability.
-        entry.longer_faults = long_fault.remedy(looked_up(spec))
+        plan = looked_up(spec)
+        entry.longer_faults = long_fault.remedy(plan)  # This is advice on how to get a longer fault.
     accountability = coverage_of("accountability", results)
     entry.byzantine = accountability.get("told_to_lie", [])
     entry.identified = [proof["member"] for proof in accountability.get("guilty", [])]
@@ -95,7 +101,9 @@ def _add_coverage(entry: Entry, spec: RunSpec, results: Sequence[Result]) -> Non
     entry.max_convergence_s = convergence_s(results)
     entry.outage_fraction = outage_fraction(results)
     entry.compared = any(result.checker == "convergence" for result in results)
-    entry.held = coverage_of(antithesis.NAME, results).get("held", {})
+    # With Antithesis's SDKs, nodes make assertions that should hold at least once. Record whether each did.
+    assertion_coverage = coverage_of(antithesis.NAME, results)
+    entry.held = assertion_coverage.get("held", {})
 
 
 def _add_metrics(entry: Entry, metrics: dict[str, Any]) -> None:

@@ -34,7 +34,7 @@ def _standing(entry: Entry) -> Standing:
 
     The rerun of a known failure is planned to fail, but the user hopes that it passes. It is counted by its verdict.
     """
-    is_known_rerun = entry.number <= FIRST_RERUN_NUMBER
+    is_known_rerun = entry.number <= FIRST_RERUN_NUMBER  # Reruns are numbered downwards from the first.
     return entry.verdict if is_known_rerun else entry.standing
 
 
@@ -97,12 +97,12 @@ class CampaignProgress:
         self._show(f"{done}{results}{self._time_left.suffix}{running}")
 
     def note(self, text: str, ended: str = "") -> None:
-        self._under_way = [folder for folder in self._under_way if folder != ended]
+        self._remove_from_running(ended)
         if text:
             detail(text)
 
     def finished(self, entry: Entry, remaining: int) -> None:
-        self.note(text="", ended=entry.folder)
+        self._remove_from_running(entry.folder)
         self._done.add(_standing(entry))
         self._time_left.finished(entry)
         self._total = self._done.runs + remaining
@@ -117,6 +117,9 @@ class CampaignProgress:
 
     def end(self) -> None:
         self._status_line.close()
+
+    def _remove_from_running(self, ended: str) -> None:
+        self._under_way = [folder for folder in self._under_way if folder != ended]
 
 
 def _result_text(cell: Cell | None, folder: Path) -> Text:

@@ -179,8 +179,10 @@ def _failure_rows(entries: Sequence[Entry]) -> list[list[str]]:
     rows = []
     for entry in entries[:FAILURES_MAX]:
         why = "; ".join(text for text in (entry.why, entry.also) if text)
+        workload_with_settings = entry.task
+        seed = str(entry.seed)
         rows.append(
-            [entry.verdict, entry.group, entry.system, entry.task, str(entry.seed), why, entry.replay]
+            [entry.verdict, entry.group, entry.system, workload_with_settings, seed, why, entry.replay]
         )
     return rows
 
@@ -247,6 +249,7 @@ def escaped(text: str) -> str:
     """Return ``text`` as one line of Markdown in which GitHub finds neither markup nor links."""
     line = printable(" ".join(text.split()))
     line = _MARKUP.sub(lambda markup: "\\" + markup.group(), line)
+    # Some Markdown renderers begin an HTML tag at "<" even after a backslash, so it becomes an entity instead.
     line = line.replace("\\<", "&lt;")
     return _AFTER_MENTION_MARK.sub(_WORD_JOINER, line)
 

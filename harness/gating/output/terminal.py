@@ -1,6 +1,8 @@
 """Makes the lines that a gate prints in the terminal when it ends.
 
 Each line begins with our own text, so that a CI server cannot mistake a system's output for a command.
+
+A *point* is one thing that the reviewer must know, such as a finding or a limitation.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ COLUMNS = 100
 FAILURE_LINES_MAX = 13
 """The summary of a failed or inconclusive gate leaves out further points that would make it longer than this."""
 PASS_LINES_MAX = 7
-"""The summary of a pass has this many lines for its results and warnings. Points that are always shown are extra."""
+"""A pass is summarized in this many lines, including the verdict. Warnings that are always shown do not count."""
 SOURCE_LINES_MAX = 4
 """The code that a failure is blamed on is cut to this many lines."""
 LABEL_WIDTH = 11
@@ -147,10 +149,11 @@ def _points_that_fit(
     for index, point in enumerate(points):
         point_lines = [_point_line(label, decision, point), *_acceptance_lines(point, prefix=INDENT)]
         room -= _height(point_lines)
-        unshown_count = len(points) - index
+        is_last = index == len(points) - 1
         # If more points follow this one, a line must stay free for their count.
-        reserved = 1 if unshown_count > 1 else 0
+        reserved = 0 if is_last else 1
         if room < reserved:
+            unshown_count = len(points) - index
             yield TerminalLine(f"{label}: {unshown_count} more in the report")
             return
         yield from point_lines
@@ -166,7 +169,8 @@ def _acceptance_lines(point: Point, prefix: str) -> Iterator[TerminalLine]:
     if finding is None:
         return
     for action in _actions(point):
-        if action.label not in (summary.REPLAY, summary.CONFIRM):
+        reproduces_finding = action.label in (summary.REPLAY, summary.CONFIRM)
+        if not reproduces_finding:  # Every other action says how to accept the finding.
             yield TerminalLine(f"{prefix}{_uncapitalized(action.label)}: {_single_line(action.text)}")
     is_slowdown = finding.percent is not None
     if is_slowdown and finding.related_keys:

@@ -109,7 +109,7 @@ class Decision(msgspec.Struct, kw_only=True):
     base: str
     """This is the merge base of ``ref`` and ``head``. It is empty if ``ref`` is a directory or an image."""
     head: str
-    """This commit is checked out in the working tree. It is empty if ``base`` is."""
+    """This is the hash of the checked-out commit, or "" if ``ref`` is a directory or an image."""
     is_dirty: bool
     """This is true if the working tree has uncommitted changes."""
     command: str

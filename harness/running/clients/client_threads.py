@@ -28,7 +28,9 @@ BUILT_IN = "workloads."
 PROMPT_DRAWS = 8
 """``Interpreter.prompt`` takes at most this many operations from the generator to find one of the wanted kind."""
 REUSED_THREADS = 2
-"""With its own random stream, ``prompt`` chooses among only this many of a node's free threads."""
+"""If ``Interpreter.prompt`` is given a random stream, it chooses among only this many of a node's free threads, so
+that their sessions have several requests.
+"""
 
 
 def is_read(op: Op, workload: Workload) -> bool:
@@ -55,6 +57,7 @@ class Interpreter:
         needs: RequestNeeds | None = None,
     ) -> None:
         self._needs = needs
+        """This records which groups or nodes each operation's requests need, for the liveness checks."""
         self._routing = routing
         self._poll_ns = poll_ns
         self._workload = workload
@@ -84,6 +87,7 @@ class Interpreter:
         """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
         state.
         """
+        # The loop awaits only the runtime, so it can use ``run_plain``, which is faster than an asyncio task.
         return await self._runtime.run_plain(self._run(generator))
 
     async def _run(self, generator: Gen) -> Gen:
@@ -185,6 +189,7 @@ class Interpreter:
         if not op.node and self._nodes:  # A run with drivers has no nodes here, as drivers choose their own.
             op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
+        # ``spawn_plain`` uses no asyncio task, which is safe only for built-in clients. It may also start at once.
         needs_no_task = may_run_at_once and self._has_built_in_clients
         spawn = self._runtime.spawn_plain if needs_no_task else self._runtime.spawn
         spawn(self._perform(op, thread))

@@ -161,7 +161,8 @@ def unhealed(
     if problem:
         return problem
     for fault in recorded:
-        if fault.permanent and LIFE in fault.takes:
+        kills_its_targets = LIFE in fault.takes
+        if fault.permanent and kills_its_targets:
             for node in fault.targets:
                 if states[node].up:
                     return f"{node} was running, although a permanent fault should have kept it down"
@@ -197,7 +198,7 @@ def _faulty_node(node: str, state: NodeState, ended: Sequence[Fault]) -> str:
     if state.paused:
         return f"{node} was still paused after the last heal"
     is_killed = not state.up and not state.asleep and state.exit_status == SIGKILL
-    # A process that was started after those faults must have been killed by something else.
+    # Blame the faults only if they observed this process. A later process was killed by something else.
     if is_killed and state.incarnation <= _last_incarnation(ended, node):
         return f"{node} was not restarted after the last heal"
     if state.disk:
@@ -230,7 +231,11 @@ def _last_incarnation(ended: Sequence[Fault], node: str) -> int:
     incarnations = []
     for fault in ended:
         observed = fault.evidence.get("nodes", {}).get(node)
-        if isinstance(observed, dict) and observed.get("was_up", True):
+        if not isinstance(observed, dict):
+            continue
+        # A fault cannot have killed a node that was already down. Not every fault type records whether it was.
+        was_up_before_fault = observed.get("was_up", True)
+        if was_up_before_fault:
             incarnations.append(observed.get("incarnation_after", 0))
     return max(incarnations, default=0)
 

@@ -79,7 +79,8 @@ class RealRun(ObservedRun):
         directory = parent / entry.folder
         spec, _ = load_spec(directory)
         is_starved = is_doubtful(entry, spec)
-        if spec.heal == "all":  # If some faults are not healed, only the seed can reproduce the schedule.
+        if spec.heal == "all":
+            # Pin the recorded faults, so that a repetition gets the same ones. This works only if all are healed.
             schedule = Schedule.load(directory / SCHEDULE_FILE)
             spec = replace(spec, nemesis=[], swarm=0, faults=list(schedule.faults))
         worst_first = sorted(entry.anomalies, key=lambda signature: signature != entry.sign)
@@ -96,14 +97,14 @@ class RealRun(ObservedRun):
             side_effects=[signature for failure in entry.failures for signature in failure.also],
             is_doubtful=is_starved,
             failures=entry.failures,
-            is_checked=_is_checked(entry, results),
+            is_checked=_only_fell_short_of_plan(entry, results),
             repeated_lines=repeated_lines(directory, results),
             figures=figures_of(parent, entry),
             entry=entry,
         )
 
 
-def _is_checked(entry: Entry, results: Sequence[Result]) -> bool:
+def _only_fell_short_of_plan(entry: Entry, results: Sequence[Result]) -> bool:
     """Return whether a run under a fault lacks a verdict only because it did less than was planned.
 
     That happens if a node rightly exits under an injected error: it masks the later faults, and serves too few
@@ -119,13 +120,18 @@ def _is_checked(entry: Entry, results: Sequence[Result]) -> bool:
 def _were_crowded(ended: Sequence[ObservedRun]) -> bool:
     """Return whether these runs suggest that too many clusters ran at once.
 
-    An outage that a lack of CPU may explain matters only on the base, where it could excuse a new outage.
+    The first run of ``ended`` is the one whose failure is being repeated.
     """
-    without_verdict = sum(not run.counts for run in ended)
-    if without_verdict > WITHOUT_VERDICT_SHARE * len(ended):
+    runs_without_verdict = [run for run in ended if not run.counts]
+    if len(runs_without_verdict) > WITHOUT_VERDICT_SHARE * len(ended):
         return True
-    is_base_starved = any(run.is_doubtful and run.spec.upgrade_from for run in ended)
-    return is_base_starved and not ended[0].is_definite
+    runs_of_base = [run for run in ended if run.spec.upgrade_from]
+    is_base_starved = any(run.is_doubtful for run in runs_of_base)
+    if not is_base_starved:
+        return False
+    # A starved base can fail for lack of CPU, which would make the same failure of the change look old.
+    repeated_run = ended[0]
+    return not repeated_run.is_definite  # A slow machine cannot cause a definite failure.
 
 
 class Workers(LocalPool):
@@ -159,11 +165,14 @@ class Workers(LocalPool):
 
     def begin(self, job: Job | Batch) -> Future[Any]:
         assert isinstance(job, Job)
+        uses_base_client = job.spec.system == self.base_client
+        search_path = self.search_path if uses_base_client else ()
         execute = partial(attempt, job)
-        if job.spec.system == self.base_client:
-            base_batch = Batch(job.name, partial(observed, self.search_path, execute), job.spec)
-            return self._base_pool.begin(base_batch)
-        batch = Batch(job.name, partial(observed, (), execute), job.spec)
+        execute_and_list_files = partial(observed, search_path, execute)
+        # Unlike a job, a batch lets us choose the function that the worker calls.
+        batch = Batch(job.name, execute_and_list_files, job.spec)
+        if uses_base_client:
+            return self._base_pool.begin(batch)
         return super().begin(batch)
 
     def together(self, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
@@ -240,10 +249,11 @@ class Runs:
         # Failed nodes often spin, so the use of failed runs counts only if no run has passed.
         uses_of_passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
         heaviest = max(uses_of_passed or uses, key=lambda use: use.load)
-        clusters = SideBySide(None, heaviest).by_resources
+        # Without a stated number of clusters, the machine's CPUs and memory determine how many fit.
+        clusters = SideBySide(clusters=None, use=heaviest).by_resources
         repeated_run = ended[0]
         if not saturates(repeated_run.spec):
-            if not uses_of_passed:
+            if not uses_of_passed:  # Failed runs may overstate the need, so allow at least two pairs.
                 clusters = max(clusters, 2 * PAIR)
             if repeated_run.is_definite:  # Such a failure shows on a busy machine too.
                 clusters *= 2
@@ -277,6 +287,7 @@ class Runs:
     def _execute_group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | JobError]:
         """Wait until the machine has room for a group of runs, and execute them together."""
         clusters = min(len(specs), self.pool.capacity())
+        # The gate's runs are guests of the machine: their clusters count against the hunt's limit.
         with self.machine.guest(clusters):
             if self.machine.is_closed:
                 return dict.fromkeys(specs, JobError("the gate ended before this run", "", cut_off=True))
@@ -318,7 +329,8 @@ class Runs:
 
 def plain_run(space: SearchSpace, seed: int, time_limit: float) -> RunSpec:
     """Return a fault-free run of the best workload, at a rate that two clusters at once can sustain."""
-    best_workload = telling(space.workloads)[0]
+    most_sensitive_workloads = telling(space.workloads)
+    best_workload = most_sensitive_workloads[0]
     spec = replace(space.base, seed=seed, workload=best_workload)
     fewest_nodes = min(spec.nodes, space.system.nodes_min)
     nodes = max(trial_nodes(spec), fewest_nodes)
