@@ -338,6 +338,25 @@ def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compar
     assert mentions(" ".join(finding.details), "budget", "1 further run")
 
 
+@pytest.mark.parametrize(("turn_s", "turns"), [(10, 9), (20, 4), (60, 3)])
+def test_an_old_failure_gets_no_turn_that_would_end_long_after_the_budget(monkeypatch, turn_s, turns):
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr("harness.gating.real.failures.repetitions.time", clock)
+
+    def script(version, _spec):
+        if version == BASE:
+            clock.now += turn_s
+        return {}
+
+    attribution, runs = attribution_of(script)
+    runs.until = Subject(SPEC, "/").minimum_work.extra_s  # The budget has just ended.
+    attribution.saw_on_base(RealRun(SPEC, anomalies=[LOST]))
+    for _ in range(4):
+        attribution.examine(RealRun(replace(SPEC, time_limit=turn_s), anomalies=[LOST]))
+    assert len(runs.ended) == 2 * turns
+    assert attribution.cut_short
+
+
 @pytest.mark.parametrize(("is_checked", "verdict"), [(True, "invalid"), (False, "unknown")])
 def test_a_base_that_exits_without_an_anomaly_has_not_failed(is_checked, verdict):
     of_base = {"unknown": "the power loss was masked", "is_checked": is_checked}

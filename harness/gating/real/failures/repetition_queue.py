@@ -43,6 +43,8 @@ class QueuedRun:
     """This many turns in a row have not shown the failure."""
     pairs_that_fit: int = 1
     """This many pairs of its repetitions fit on the machine at once."""
+    turn_s: float = 0.0
+    """Its next turn is expected to take this long, which is as long as its last one."""
     failed_repetitions: list[ObservedRun] = field(default_factory=list)
     """These repetitions in the failed arm had an anomaly, which may be another one than the run's."""
     _release: Callable[[], None] | None = None

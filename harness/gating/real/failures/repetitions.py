@@ -45,8 +45,8 @@ SEARCHES_MAX = 3
 """Unfamiliar log lines lead to at most this many searches, because the change may only have reworded them."""
 CLEAR_EXCESS = 2
 """A comparison gets the whole machine once the change has failed this many times more than the base."""
-GRACE_S = 45.0
-"""Until this long after the budget, an old failure still gets the repetitions that it needs."""
+GRACE_S = 90.0
+"""The repetitions of an old failure should end within this long after the budget."""
 
 
 class Attribution(Experiment):
@@ -86,6 +86,7 @@ class Attribution(Experiment):
             arm=arms[-1],
             urgency_of=partial(self._urgency, arms),
             pairs_that_fit=self._runs.pairs_that_fit([run]),
+            turn_s=run.spec.time_limit,
         )
         with self._queue.joined(queued):
             self._queue.await_turn()
@@ -116,7 +117,7 @@ class Attribution(Experiment):
         versions then always fail, and the second one can.
         """
         cases: list[FailureCase] = []
-        frequent = self._make_frequent(queued, arms)
+        frequent = self._make_frequent(queued)
         if frequent is not None:
             cases = self._compare_arms(frequent, arms, {}, is_suspect=queued.is_suspect)
             if _has_new(cases) or _have_same_schedule_and_failures(frequent, queued.run):
@@ -162,7 +163,7 @@ class Attribution(Experiment):
         keys = [(run.failure(signature).name, arms) for signature in run.anomalies]
         return [self._cases[key] for key in keys if key in self._cases]
 
-    def _make_frequent(self, queued: QueuedRun, arms: Sequence[str]) -> ObservedRun | None:
+    def _make_frequent(self, queued: QueuedRun) -> ObservedRun | None:
         """Return a run of the schedule under which a failure that may be new recurs most often, if any does."""
         if not self._await_turn():
             return None
@@ -176,7 +177,7 @@ class Attribution(Experiment):
 
         failure = run.failure(signature)
         search = FrequencySearch(run, signature, partial(self._shows_failure, failure, unfamiliar_lines))
-        self._run_search(search, queued, arms, with_base_runs=bool(unknown_signatures))
+        self._run_search(search, queued, with_base_runs=bool(unknown_signatures))
         best = search.best
         if best is None or best.shown is None or queued.urgency is Urgency.OLD:
             return None
@@ -208,16 +209,14 @@ class Attribution(Experiment):
             return True
         return not unfamiliar_lines.isdisjoint(repetition.repeated_lines)
 
-    def _run_search(
-        self, search: FrequencySearch, queued: QueuedRun, arms: Sequence[str], *, with_base_runs: bool
-    ) -> None:
+    def _run_search(self, search: FrequencySearch, queued: QueuedRun, *, with_base_runs: bool) -> None:
         """Execute the runs that a search proposes, until it is over, its time is up, or the failure proves old."""
         time_left_s = self._runs.until - time.monotonic()
         until = time.monotonic() + SEARCH_SHARE * time_left_s
         while not search.is_over and time.monotonic() < until:
             if not self._await_turn():
                 return
-            if queued.urgency is Urgency.OLD or self._is_too_late(queued, arms, self.limits.if_unknown):
+            if queued.urgency is Urgency.OLD or self._is_too_late(queued):
                 return
             self._note(f"trying longer and repeated faults, to make {search.signature} frequent")
             clusters = PAIR * self._pairs_in_turn(queued)
@@ -265,9 +264,7 @@ class Attribution(Experiment):
             queued.schedule = RoundTally()
         if not self._await_turn():
             return []
-        is_old_and_not_begun = is_first_turn and not queued.is_suspect
-        enough_rounds = 1 if is_old_and_not_begun else self.limits.if_unknown
-        if self._is_too_late(queued, arms, enough_rounds):
+        if self._is_too_late(queued) and self._is_compared(run, arms):
             self.cut_short.add(queued)
             return []
 
@@ -323,14 +320,15 @@ class Attribution(Experiment):
         budget_end = self._runs.until - self._subject.minimum_work.extra_s
         return time.monotonic() - budget_end
 
-    def _is_too_late(self, queued: QueuedRun, arms: Sequence[str], enough_rounds: int) -> bool:
-        """Return whether a run gets no further turn, because the extra time is kept for undecided failures.
+    def _is_too_late(self, queued: QueuedRun) -> bool:
+        """Return whether a run's next turn would take extra time, which is kept for undecided failures."""
+        if queued.urgency is Urgency.UNDECIDED:
+            return False
+        return self._overdue_s + queued.turn_s > GRACE_S
 
-        It keeps its turns until each of its cases has had ``enough_rounds``.
-        """
-        cases = self._cases_of(queued.run, arms)
-        is_compared = bool(cases) and all(case.total.rounds >= enough_rounds for case in cases)
-        return self._overdue_s > GRACE_S and is_compared and queued.urgency is not Urgency.UNDECIDED
+    def _is_compared(self, run: ObservedRun, arms: Sequence[str]) -> bool:
+        """Return whether each of a run's failures has had the rounds of a known one, under any schedules."""
+        return all(case.total.rounds >= self.limits.if_known for case in self._cases_of(run, arms))
 
     def _await_turn(self) -> bool:
         """Wait for more urgent repetitions, and return whether there can be further runs."""
@@ -352,7 +350,9 @@ class Attribution(Experiment):
         pauses_hunt = queued.run.is_doubtful and queued.urgency is Urgency.UNDECIDED
         reserved_clusters = max(len(specs), machine.limit) if pauses_hunt else len(specs)
         with self._queue.executing(machine, reserved_clusters):
+            began = time.monotonic()
             ended = self._runs.execute(specs, len(specs), together)
+            queued.turn_s = time.monotonic() - began
         queued.pairs_that_fit = self._runs.pairs_that_fit([queued.run, *ended])
         return ended
 
