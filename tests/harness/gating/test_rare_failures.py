@@ -335,10 +335,10 @@ def test_after_the_budget_an_old_failure_is_repeated_only_if_it_was_never_compar
     cases = attribution.examine(RealRun(SPEC, anomalies=[LOST]))
     assert len(runs.ended) == repeated > 0
     [finding] = answer_to(attribution, cases).findings
-    assert mentions(" ".join(finding.details), "budget", "1 further run")
+    assert mentions(" ".join(finding.details), "budget", "2 further runs")
 
 
-@pytest.mark.parametrize(("turn_s", "turns"), [(10, 9), (20, 4), (60, 3)])
+@pytest.mark.parametrize(("turn_s", "turns"), [(10, 9), (20, 4), (60, 1)])
 def test_an_old_failure_gets_no_turn_that_would_end_long_after_the_budget(monkeypatch, turn_s, turns):
     clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
     monkeypatch.setattr("harness.gating.real.failures.repetitions.time", clock)

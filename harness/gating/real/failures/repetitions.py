@@ -327,8 +327,8 @@ class Attribution(Experiment):
         return self._overdue_s + queued.turn_s > GRACE_S
 
     def _is_compared(self, run: ObservedRun, arms: Sequence[str]) -> bool:
-        """Return whether each of a run's failures has had the rounds of a known one, under any schedules."""
-        return all(case.total.rounds >= self.limits.if_known for case in self._cases_of(run, arms))
+        """Return whether the versions have been compared for each of a run's failures, under any schedule."""
+        return all(case.total.rounds > 0 for case in self._cases_of(run, arms))
 
     def _await_turn(self) -> bool:
         """Wait for more urgent repetitions, and return whether there can be further runs."""
