@@ -276,6 +276,15 @@ def test_a_wrong_result_precedes_an_outage_until_its_repetitions_show_nothing():
     assert queued(STALE).rank() < queued(OUTAGE).rank() < queued(STALE, fruitless_turns=1).rank()
 
 
+def test_an_old_failure_that_was_never_compared_precedes_other_old_ones():
+    def queued(is_compared):
+        return QueuedRun(
+            RealRun(SPEC, anomalies=[OUTAGE]), CHANGE, lambda _: Urgency.OLD, is_compared=lambda: is_compared
+        )
+
+    assert queued(is_compared=False).rank() < queued(is_compared=True).rank()
+
+
 def test_an_old_failure_gets_no_repetition_while_another_is_undecided():
     old = replace(SPEC, workload="old")
     old_has_begun, new_has_begun = Event(), Event()

@@ -35,6 +35,8 @@ class QueuedRun:
     """The run has failed in this arm."""
     urgency_of: Callable[[QueuedRun], Urgency]
     """This function works out the run's urgency, which changes as other runs end."""
+    is_compared: Callable[[], bool] = lambda: False
+    """This function says whether the versions have been compared for each of the run's failures."""
     schedule: RoundTally = field(default_factory=RoundTally)
     """This counts the rounds of the schedule under which the versions are now being compared."""
     is_suspect: bool = False
@@ -75,11 +77,12 @@ class QueuedRun:
 
         Within one urgency, the schedule that is nearest to a proof goes first, and one that shows nothing lets
         others pass. Among equals, a crash or a wrong result precedes an outage, whose runs are slower and more often
-        starved. Old failures take few turns, and keep the order of their arrival.
+        starved. Old failures keep the order of their arrival, but one that has never been compared goes first,
+        because it would otherwise need extra time.
         """
         urgency = self.urgency
         if urgency is Urgency.OLD:
-            return urgency, 0.0, 0, False
+            return urgency, 0.0, 0, self.is_compared()
         lead = max(FAINT_LEAD, self.schedule.lead(self.arm))
         return urgency, -lead, self.fruitless_turns, not self.run.is_definite
 

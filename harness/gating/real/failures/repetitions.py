@@ -85,6 +85,7 @@ class Attribution(Experiment):
             run,
             arm=arms[-1],
             urgency_of=partial(self._urgency, arms),
+            is_compared=partial(self._is_compared, run, arms),
             pairs_that_fit=self._runs.pairs_that_fit([run]),
             turn_s=run.spec.time_limit,
         )
@@ -328,7 +329,8 @@ class Attribution(Experiment):
 
     def _is_compared(self, run: ObservedRun, arms: Sequence[str]) -> bool:
         """Return whether the versions have been compared for each of a run's failures, under any schedule."""
-        return all(case.total.rounds > 0 for case in self._cases_of(run, arms))
+        cases = self._cases_of(run, arms)
+        return bool(cases) and all(case.total.rounds > 0 for case in cases)
 
     def _await_turn(self) -> bool:
         """Wait for more urgent repetitions, and return whether there can be further runs."""
