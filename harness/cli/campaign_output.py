@@ -12,7 +12,7 @@ from harness.campaigns.output.display import surprising
 from harness.campaigns.results.journal_entry import Entry
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
-from harness.diagnosis.console import Room
+from harness.diagnosis.console import Room, title_of_secondary_failure
 from harness.errors import UsageError, one_line
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -41,7 +41,9 @@ def say_failure(failure: Minimized) -> None:
     say(f"{heading}:")
     detail(f"{run.sign}: {directory / 'report.html'}")
     if is_second:  # A run's diagnosis describes only its worst failure.
-        say_lines([f"A second failure of this run: {run.failures[0]}"], "bold")
+        second = run.failures[0]
+        title = title_of_secondary_failure(directory, second.sign) or second
+        say_lines([f"A second failure of this run: {title}"], "bold")
     else:
         say_diagnosis(directory, ROOM)
     if failure.outcome is not None:

@@ -19,7 +19,7 @@ from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.cause import exceeds_tolerance
 from harness.diagnosis.events import targeted_leader
 from harness.diagnosis.extent import without_cases
-from harness.diagnosis.findings import Findings, findings, of_smallest
+from harness.diagnosis.findings import Findings, findings, of_secondary_failure, of_smallest
 from harness.diagnosis.headline import Headline, headline
 from harness.diagnosis.verdict_summary import judged, passed, sentence
 from harness.limitations import Limitation, brief_lines, full_lines
@@ -80,6 +80,13 @@ def opening_of(directory: Path) -> str:
     found = findings(case, [])
     summary = headline(case, found) if found.exit and found.incidents[0].is_of_service else None
     return summary.title if summary else ""
+
+
+def title_of_secondary_failure(directory: Path, signature: str) -> str:
+    """Return the title that a stored run would have if it had only this failure, which is not its worst; or ""."""
+    case = of_secondary_failure(of_run(run_reader.read(directory)), signature)
+    summary = None if case is None else headline(case, findings(case, []))
+    return without_cases(summary.title) if summary else ""
 
 
 # --- the brief form -----------------------------------------------------------------------------------------

@@ -73,7 +73,8 @@ def _as_checked(case: Case, worst: Incident, time: int, text: str) -> Event:
 
 
 def of_exit(exited: Exit) -> Event:
-    status = f" (exit status {exited.status})" if exited.status and exited.error else ""
+    clause_lacks_status = exited.status and exited.error and not exited.fatal_signal
+    status = f" (exit status {exited.status})" if clause_lacks_status else ""
     return at_event(exited.event, exited.clause.rstrip(".") + status, *filter(None, [exited.ended]))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import takewhile
@@ -60,8 +61,21 @@ class Exit(NamedTuple):
         return f"{self.event.node} {'crashed' if self.ended is None else 'could not start'}"
 
     @property
+    def fatal_signal(self) -> str:
+        """The name of the signal that ended the node; empty if it exited."""
+        if not self.status.startswith("-"):
+            return ""
+        number = -int(self.status)
+        with suppress(ValueError):
+            return signal.Signals(number).name
+        return f"signal {number}"
+
+    @property
     def clause(self) -> str:
         """Return a text such as ``n0 could not start: bad checksum``."""
+        if self.fatal_signal:  # The last line of its log need not have anything to do with the signal.
+            logged = f", after it had logged: {self.error}" if self.error else ""
+            return f"{self.subject}: it was ended by {self.fatal_signal}{logged}"
         if self.error:
             return f"{self.subject}: {self.error}"
         status = f" with status {self.status}" if self.status else ""

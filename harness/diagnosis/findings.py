@@ -17,6 +17,7 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
 from harness.diagnosis.exits import FAULTS_MAX, Exit, exit_behind
 from harness.diagnosis.faults import Fault
+from harness.diagnosis.identity import identities
 from harness.diagnosis.incidents import Incident, locate, witnesses
 from harness.diagnosis.outages import silence, unrecovered
 from harness.diagnosis.recoveries import end_at_recovery
@@ -133,3 +134,17 @@ def of_smallest(case: Case) -> tuple[Case, Findings] | None:
         return None
     found = findings(case.smallest, [])
     return (case.smallest, found) if found.incidents else None
+
+
+def of_secondary_failure(case: Case, signature: str) -> Case | None:
+    """If ``signature`` belongs to a failure other than the run's worst, return the case with only that failure."""
+    secondary_failures = identities(case.results)[1:]
+    matching = [failure for failure in secondary_failures if signature in failure.signs]
+    if not matching:
+        return None
+    signatures = matching[0].signs
+    results = []
+    for result in case.results:
+        kept = [anomaly for anomaly in result.anomalies if f"{result.checker}:{anomaly.type}" in signatures]
+        results.append(msgspec.structs.replace(result, anomalies=kept))
+    return msgspec.structs.replace(case, results=results)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
@@ -14,6 +15,8 @@ from harness.diagnosis import prose
 
 GOLDEN = 0x9E3779B9
 """2**32 divided by the golden ratio: the multiplier of the Fibonacci hash used to sample operations."""
+RUN_DIRECTORY = re.compile(r"(?<![\w/.])/[^\s'\"]*?(?=/nodes/[^/\s]+/data\b)")
+"""This matches the path of a run's directory where an error names a file of a node."""
 
 
 class Operation(msgspec.Struct, gc=False):
@@ -146,7 +149,10 @@ def responding_node(operation: Operation) -> str:
 
 def error_of(operation: Operation) -> str:
     """Return the error with which the operation completed, in words, or ""."""
-    return "" if operation.complete is None else prose.cut(prose.error(operation.complete.error), 140)
+    if operation.complete is None:
+        return ""
+    error = prose.error(operation.complete.error)
+    return prose.cut(RUN_DIRECTORY.sub("\u2026", error), 140)
 
 
 def answered_by(operation: Operation) -> str:

@@ -11,9 +11,9 @@ import msgspec
 from checkers.errors import is_timeout
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case, of_run
-from harness.diagnosis.findings import Findings, findings, of_smallest
+from harness.diagnosis.findings import Findings, findings, of_secondary_failure, of_smallest
 from harness.diagnosis.headline import Headline, headline
-from harness.diagnosis.identity import checksum, identities
+from harness.diagnosis.identity import checksum
 from harness.errors import UsageError
 from harness.gating.answers import Finding
 from harness.storage import run_reader
@@ -125,24 +125,10 @@ def _analyze(case: Case, signature: str) -> tuple[Case, Findings]:
 
     A run is minimized for its worst failure, so the minimized run is used only for that failure.
     """
-    secondary = _secondary_failure(case, signature)
+    secondary = of_secondary_failure(case, signature)
     if secondary is not None:
         return secondary, findings(secondary, [])
     minimized = of_smallest(case)
     if minimized is not None:
         return minimized
     return case, findings(case, [])
-
-
-def _secondary_failure(case: Case, signature: str) -> Case | None:
-    """If ``signature`` belongs to a failure other than the run's worst, return the case with only that failure."""
-    secondary_failures = identities(case.results)[1:]
-    matching = [failure for failure in secondary_failures if signature in failure.signs]
-    if not matching:
-        return None
-    signatures = matching[0].signs
-    results = []
-    for result in case.results:
-        kept = [anomaly for anomaly in result.anomalies if f"{result.checker}:{anomaly.type}" in signatures]
-        results.append(msgspec.structs.replace(result, anomalies=kept))
-    return msgspec.structs.replace(case, results=results)

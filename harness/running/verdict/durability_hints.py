@@ -21,7 +21,7 @@ UNDURABLE_READS = (
     "--promise unacknowledged_converge=false"
 )
 NO_SYNCS = (
-    "if the system promises nothing about a power loss, leave that out of hunts with "
+    "if the system promises nothing about a power loss or a failed sync, leave those out of hunts with "
     f'Promises(skip_faults=["{POWER_LOSS}"]) or --promise skip_faults={POWER_LOSS}'
 )
 

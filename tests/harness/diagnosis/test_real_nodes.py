@@ -6,8 +6,10 @@ import json
 
 import pytest
 
+from checkers.history import Op
 from checkers.result import Anomaly
-from harness.diagnosis.console import opening_of
+from harness.diagnosis.console import opening_of, title_of_secondary_failure
+from harness.diagnosis.operations import Operation, error_of
 from nemeses.family import HONESTY
 from tests.harness.diagnosis.real_runs import ERROR, dead_node, power_loss, write_real
 from tests.harness.diagnosis.runs import MS, Run, S, assert_supported, invalid, story
@@ -44,6 +46,36 @@ def test_a_node_that_served_again_has_crashed(tmp_path):
     title = assert_supported(tmp_path).title
     assert mentions(title, "During a pause", "n1", "n0 crashed", "134")
     assert not mentions(title, "power")
+
+
+@pytest.mark.parametrize(("status", "name"), [(-11, "SIGSEGV"), (-200, "signal 200")])
+@pytest.mark.parametrize("last_line", ["", ": removed an orphan segment"])
+def test_a_fatal_signal_is_named_before_the_last_log_line(tmp_path, status, name, last_line):
+    told = assert_supported(dead_node(tmp_path, f"exited with status {status}{last_line}"))
+    before, _, after = told.title.partition(name)
+    assert mentions(before, "n0 could not start")
+    assert last_line in after
+    assert str(status) not in "".join(told.lines())
+
+
+def test_the_path_of_the_run_does_not_crowd_out_an_error():
+    path = "/srv/ci/" + "long/" * 40 + "nodes/n0/data/0.wal"
+    complete = Op(1, 0, "fail", 0, "read", error=f"cannot read [{path}] from http://n1/nodes/n0: bad header")
+    error = error_of(Operation(Op(0, 0, "invoke", 0, "read"), complete))
+    assert mentions(error, "nodes/n0/data/0.wal", "http://n1/nodes/n0", "bad header")
+
+
+def test_an_outage_beside_a_lost_write_has_a_title_of_its_own(tmp_path):
+    run = Run()
+    sent = run.does(MS, 2 * MS, "n0", "enqueue", 7)
+    power_loss(run)
+    failed = run.does(9 * S, 9 * S + MS, "n0", "dequeue", None, type_="fail")
+    facts = {"since_ns": S, "until_ns": 9 * S, "error": ERROR}
+    outage = Anomaly("no-progress-after-heal", failed, data=facts)
+    write_real(run, tmp_path, invalid("total-queue", Anomaly("lost", sent)), invalid("progress", outage))
+    title = title_of_secondary_failure(tmp_path, "progress:no-progress-after-heal")
+    assert mentions(title, "Outage", "power loss", ERROR)
+    assert title_of_secondary_failure(tmp_path, "total-queue:lost") == ""
 
 
 def test_a_secret_in_the_error_is_not_quoted(tmp_path, monkeypatch):
