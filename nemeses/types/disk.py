@@ -382,6 +382,8 @@ FAMILY = Family(
     "fails, and none in `syncfs`. As in ext4, a full disk accepts overwrites, and writes into space that "
     "`fallocate` has reserved. Appends and writes into holes fail. `full-cow` accepts only writes into reserved "
     "space, and even a hunt injects it only if it is named. "
+    "Stores through `mmap` succeed even on a full or read-only disk, so the SIGBUS of a real file system is not "
+    "tested. "
     "A corruption fault kills the node, modifies one file and restarts the node. If the node refuses to "
     "start, the file is restored when the fault ends. Generated faults of third-party nodes have a `file_ppm`, and "
     "may restart the node once before the damage, to see which files it reads. With `file` or `file_ppm`, the "

@@ -23,6 +23,7 @@ A single thread serves all FUSE requests, so this process would deadlock if it o
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import fcntl
 import os
@@ -101,8 +102,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def _is_troubled(self) -> bool:
         """Return whether a disk fault applies to the present request.
 
-        The harness is exempt, as it writes configuration files. So is the kernel's write-back of mapped pages, which
-        has no caller to whom it could report an error.
+        The harness is exempt, as it writes configuration files. So is a request that names no calling process.
         """
         if self._faulty.trouble == NO_TROUBLE:
             return False
@@ -161,6 +161,15 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
         self._note_write()
         return (self._faulty if self._is_troubled() else self._disk).write(fh, data, offset)
+
+    def write_back(self, data: bytes, offset: int, fh: int) -> int:
+        """Accept mapped pages from the kernel's cache, whatever the present fault is.
+
+        The program's stores have already succeeded, so an error would lose them silently. A real file system raises
+        SIGBUS at the store, which a FUSE server never sees. O_SYNC does not apply to stores.
+        """
+        self._note_write()
+        return self._disk.write(fh, data, offset, may_sync=False)
 
     def truncate(self, path: str, length: int, fh: int | None = None) -> int:
         self._check_writable()
@@ -284,12 +293,21 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
 
 class Session(mfusepy.FUSE):  # type: ignore[misc]
-    """Looks at the flags of each read, which mfusepy hides. A program may set O_DIRECT after it has opened a file."""
+    """Looks at the flags of each read and write, which mfusepy hides.
+
+    A program may set O_DIRECT after it has opened a file. Only a flag identifies the write-back of mapped pages,
+    because the kernel may send it with the pid of the program or of a kernel thread.
+    """
 
     def read(self, path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
         if path is not None and info.contents.flags & os.O_DIRECT:
             self.operations.bypass_cache(os.fsdecode(path), size, offset)
         return super().read(path, buffer, size, offset, info)
+
+    def write(self, path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
+        if info.contents.writepage:
+            return self.operations.write_back(ctypes.string_at(buffer, size), offset, info.contents.fh)
+        return super().write(path, buffer, size, offset, info)
 
 
 class Mount:
