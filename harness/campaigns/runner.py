@@ -48,6 +48,7 @@ from harness.campaigns.executing.run_queues import RunQueue, split_into_queues
 from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.campaigns.executing.work_source import Summary, WorkSource
 from harness.campaigns.executing.worker_pool import LocalPool
+from harness.campaigns.failures.distinct_failures import is_example
 from harness.campaigns.failures.known_failures import (
     FIRST_RERUN_NUMBER,
     KNOWN_DIRECTORY,
@@ -549,9 +550,8 @@ class CampaignRunner:
         """Add a finished run to the journal."""
         directory = self.folder / entry.folder
         if not job.spec.simulated:
-            is_new_failure = bool(entry.sign) and not self._was_seen_before(entry)
             # When the store is full, spare data is deleted first.
-            node_data.keep(self.store, directory, spare=not is_new_failure)
+            node_data.keep(self.store, directory, spare=not is_example(entry, self.entries.values()))
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
         if self._is_resumable and _is_kept_on_resume(entry):
             self._tested_code.add(entry.number, job.spec, directory)

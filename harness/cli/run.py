@@ -190,7 +190,7 @@ def _say_start(runner: CampaignRunner, reruns: int, command: str, *, resume: boo
 
 
 def _distinct_failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> Iterator[Minimized]:
-    """Return the first failed run of each kind, minimized if ``shrink`` is set."""
+    """Return the example of each kind of failure, minimized if ``shrink`` is set."""
     first_runs = first_of_each_kind(runner.state.runs)
     if not shrink:
         return (Minimized(run, runner.folder / run.folder) for run in first_runs)

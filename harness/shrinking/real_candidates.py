@@ -2,6 +2,7 @@
 
 There is time for only a few runs, so the anomaly leads the way: the faults nearest to its operations are tried alone,
 in a run that ends soon after them, on as few keys and nodes as it names. Halving the faults is the fallback.
+A total outage is proved by requests after the last fault, so there the moment when service ended leads the way.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from checkers.formatting import canonical
 from checkers.history import NEMESIS, Op, read
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
+from harness.diagnosis.identity import TOTAL_OUTAGE
 from harness.diagnosis.severity import worst_first
 from harness.errors import UsageError
 from harness.planning.plan import looked_up
@@ -81,6 +83,7 @@ class Failure:
         is_dated = times and times == self._times and not proof.facts.undated
         self._seen_ms = max(times) if is_dated else None
         """when the anomaly was complete; None if that took the final reads or checks"""
+        self._last_served = _last_served(history, cited) if proof.type == TOTAL_OUTAGE else None
         suspects = {*proof.facts.nodes} or {proof.facts.node} - {""}
         self._nodes = suspects or {witness.node for witness in witnesses if witness.node}
         self._keys = _keys_of(proof, cited)
@@ -124,7 +127,7 @@ class Failure:
 
     def _suspects(self) -> list[_Hit]:
         """Return the likeliest causes first: the fault at the anomaly's first operation, which is often not the last
-        fault, and then those at any of its operations.
+        fault, and then those at any of its operations. The faults at the start of a total outage precede both.
         """
 
         def distance(hit: _Hit, times: Sequence[int]) -> tuple[bool, int, bool, int]:
@@ -133,9 +136,19 @@ class Failure:
             gap_ms = min((max(0, start_ms - time, time - stop_ms) for time in times), default=0)
             return not one.took_effect, int(gap_ms), self._nodes.isdisjoint(one.targets), -start_ms
 
-        first = sorted(self._hits, key=lambda hit: distance(hit, self._times[:2]))[:2]
+        nearest = sorted(self._hits, key=lambda hit: distance(hit, self._times[:2]))
+        first = (self._during_outage() or nearest)[:2]
         others = sorted((h for h in self._hits if h not in first), key=lambda hit: distance(hit, self._times))
         return [*first, *others][:SUSPECTS]
+
+    def _during_outage(self) -> list[_Hit]:
+        """Return the faults that took effect and after which a total outage never ended, the earliest first."""
+        served = self._last_served
+        if served is None:
+            return []
+        effective = (hit for hit in self._hits if hit.record.took_effect)
+        during = (hit for hit in effective if not hit.record.stop or hit.record.stop.time >= served.time)
+        return sorted(during, key=lambda hit: hit.record.since)
 
     def suspects(self) -> dict[int, Fault]:
         """Return the likeliest causes by their positions, as planned but aimed at the role that they hit."""
@@ -173,6 +186,9 @@ class Failure:
         if sum(hit.fault.family == first.fault.family for hit in hits) > 1 and not is_at_points(first.fault):
             yield self._only([self._stretched(first)])
         yield alone
+        if self._during_outage():  # The outage may also need the faults before and beside this one.
+            until = first.record.stop.time if first.record.stop else math.inf
+            yield self._only([hit for hit in hits if hit.record.since <= until], in_place=True)
         if len(hits) == 1 and not is_at_points(first.fault):
             yield from (self._only([_cut(first, share)]) for share in (0.5, 0.25, 0.7))
         near = sorted(hits, key=lambda hit: (hit is first, abs(hit.record.since - first.record.since)))
@@ -256,6 +272,14 @@ def _cut(hit: _Hit, share: float) -> _Hit:
     fault = hit.fault
     length_ms = max(1, int(min(1.0, share) * (fault.stop_ms - fault.start_ms)))
     return hit._replace(fault=replace(fault, stop_ms=fault.start_ms + length_ms))
+
+
+def _last_served(history: Sequence[Op], cited: Sequence[Op]) -> Op | None:
+    """Return the last success before the ``cited`` requests of an outage, among requests of their types."""
+    types = {op.f for op in cited}
+    before = min((op.index for op in cited), default=0)
+    served = (op for op in reversed(history) if op.type == "ok" and op.f in types and op.index < before)
+    return next(served, None)
 
 
 def _keys_of(proof: Anomaly, cited: Sequence[Op]) -> int:

@@ -25,7 +25,7 @@ from harness.diagnosis import declared
 from harness.diagnosis.console import opening_of
 from harness.diagnosis.identity import identities
 from harness.diagnosis.run_summary import starvation, warned, why
-from harness.diagnosis.severity import is_late, signatures, timing_signatures
+from harness.diagnosis.severity import is_late, signatures, timing_signatures, worst_first
 from harness.planning import long_fault
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
@@ -60,6 +60,14 @@ def _signatures_in(results: Sequence[Result]) -> list[str]:
     return sorted({f"{result.checker}:{anomaly.type}" for result in results for anomaly in result.anomalies})
 
 
+def _conditional_signatures(results: Sequence[Result]) -> list[str]:
+    """Return the signatures whose worst anomaly comes with the advice to state a weaker promise."""
+    assumptions: dict[str, str] = {}
+    for result, anomaly in worst_first(results):
+        assumptions.setdefault(f"{result.checker}:{anomaly.type}", anomaly.facts.assumption)
+    return [signature for signature, assumption in assumptions.items() if assumption]
+
+
 def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directory: Path) -> None:
     """Describe the failure of an invalid run."""
     # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
@@ -68,6 +76,7 @@ def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directo
     # A liveness failure says only that something happened late or never.
     entry.is_liveness = is_late(entry.sign, results)
     entry.timing = timing_signatures(results)
+    entry.conditional = _conditional_signatures(results)
 
     # If the failure is about a real node's exit, the title of its diagnosis opens the explanation.
     diagnosis = "" if spec.simulated else opening_of(directory)

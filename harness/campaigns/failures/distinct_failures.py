@@ -12,7 +12,10 @@ from harness.diagnosis.identity import Identity
 
 
 class Distinct(NamedTuple):
-    """One failure, and the runs that show it. Runs that have no worse failure are listed first."""
+    """One failure, and the runs that show it.
+
+    Runs that no weaker promise allows are listed first, and among them those that have no worse failure.
+    """
 
     forms: list[Identity]
     """The failure's details can differ between runs. ``forms[i]`` is its identity in ``runs[i]``."""
@@ -40,6 +43,11 @@ class _Occurrence(NamedTuple):
     identity: Identity
     run: Entry
 
+    @property
+    def is_conditional(self) -> bool:
+        """Whether a weaker promise may allow the failure in this run."""
+        return self.identity.sign in self.run.conditional
+
 
 def distinct(entries: Iterable[Entry]) -> list[Distinct]:
     """Return the distinct failures of these runs."""
@@ -48,22 +56,34 @@ def distinct(entries: Iterable[Entry]) -> list[Distinct]:
     ]
     occurrences.sort(key=lambda occurrence: occurrence.rank)
     linked = _linked_anomalies(occurrence.identity for occurrence in occurrences)
-    failures: list[Distinct] = []
-    for _, identity, run in occurrences:
-        same = _find_same(failures, identity, linked)
+    groups: list[list[_Occurrence]] = []
+    for occurrence in occurrences:
+        same = _find_same(groups, occurrence.identity, linked)
         if same is None:
-            failures.append(Distinct([identity], [run]))
+            groups.append([occurrence])
         else:
-            same.forms.append(identity)
-            same.runs.append(run)
-    return failures
+            same.append(occurrence)
+    for group in groups:
+        group.sort(key=lambda occurrence: occurrence.is_conditional)
+    return [Distinct([one.identity for one in group], [one.run for one in group]) for group in groups]
 
 
-def _find_same(failures: list[Distinct], identity: Identity, linked: list[set[str]]) -> Distinct | None:
-    """Return the first of ``failures`` of which ``identity`` is another form, if any."""
-    for failure in failures:
-        if failure.identity.matches(identity) or _are_linked(failure.identity, identity, linked):
-            return failure
+def is_example(run: Entry, others: Iterable[Entry]) -> bool:
+    """Return whether ``run`` is the example of a failure, in a campaign that also has the ``others``."""
+    if not run.failures:
+        return False
+    runs = sorted((*others, run), key=lambda entry: entry.number)
+    return any(failure.runs[0] is run for failure in distinct(runs))
+
+
+def _find_same(
+    groups: list[list[_Occurrence]], identity: Identity, linked: list[set[str]]
+) -> list[_Occurrence] | None:
+    """Return the first of the ``groups`` of whose failure ``identity`` is another form, if any."""
+    for group in groups:
+        first = group[0].identity
+        if first.matches(identity) or _are_linked(first, identity, linked):
+            return group
     return None
 
 

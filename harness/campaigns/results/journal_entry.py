@@ -102,6 +102,8 @@ class Entry(msgspec.Struct, kw_only=True):
     """The checkers found anomalies with these signatures."""
     timing: list[str] = []
     """This lists the ``anomalies`` that a slow machine can cause, according to their checkers."""
+    conditional: list[str] = []
+    """This lists the ``anomalies`` that a weaker promise may allow, such as those after a power loss."""
     overdue_s: float = 0.0
     """On a real cluster, the worst outage outlasted the time allowed by this much."""
     sign: str = ""

@@ -1,12 +1,18 @@
 """Which failures of real systems count as one, in summaries, among known failures and in shrinking."""
 
+from collections import defaultdict
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
+from checkers.history import NEMESIS, Op
+from checkers.record import Record
 from checkers.result import Anomaly, Result
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.executing.cluster_concurrency import is_doubtful, overdue_s, separate_failures
-from harness.campaigns.failures.distinct_failures import distinct
+from harness.campaigns.executing.run_entry import fill_entry
+from harness.campaigns.failures.distinct_failures import distinct, is_example
 from harness.campaigns.failures.known_failures import (
     Known,
     KnownFailure,
@@ -18,6 +24,7 @@ from harness.campaigns.failures.known_failures import (
 from harness.diagnosis.identity import identities
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import Use
+from harness.running.verdict.durability_hints import with_durability_assumptions
 from harness.shrinking.same_failure import SameFailure
 from harness.shrinking.search import shrunk_directory
 from harness.storage.store import Store
@@ -80,6 +87,27 @@ def test_a_second_failure_is_shown_by_a_run_of_its_own_if_there_is_one():
     both, alone = failed(LOST, outage("bad page")), failed(outage("bad page"), number=1)
     assert [run.sign for run in first_of_each_kind([both])] == [both.sign, alone.sign]
     assert [run.number for run in first_of_each_kind([both, alone])] == [0, 1]
+
+
+def outage_after(fault, number, directory):
+    """Return the entry of a run that has an outage after one fault of this type."""
+    start = Op(0, 0, NEMESIS, "info", fault, value={"fault": 0, "phase": "start", "targets": ["n0"]})
+    results = [with_durability_assumptions(outage("bad page"), Record([start]))]
+    run = entry(number)
+    outcome = SimpleNamespace(verdict="invalid", results=results, summary=defaultdict(int))
+    fill_entry(run, RunSpec(), outcome, directory)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("faults", "example"), [(["power-loss", "kill", "kill"], 1), (["power-loss", "power-loss"], 0)]
+)
+def test_the_example_needs_no_weaker_promise_if_any_run_does_not(tmp_path, faults, example):
+    runs = [outage_after(fault, number, tmp_path) for number, fault in enumerate(faults)]
+    assert [run.number for run in first_of_each_kind(runs)] == [example]
+    assert len(distinct(runs)[0].runs) == len(runs)
+    assert is_example(runs[example], runs[:example])
+    assert not is_example(runs[-1], runs[:-1])
 
 
 @pytest.mark.parametrize(

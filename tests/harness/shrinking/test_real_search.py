@@ -16,6 +16,7 @@ from checkers.declarations import AnomalyType
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
 from harness.campaigns.executing.shrinking_pool import clusters_for
+from harness.diagnosis.identity import TOTAL_OUTAGE
 from harness.errors import UsageError
 from harness.live import cut_off
 from harness.planning.spec import MS, RunSpec
@@ -59,6 +60,8 @@ class Lossy:
     ) -> None:
         self.runs: list[RunSpec] = []
         self.checker = "list-append"
+        self.is_outage = False
+        """Instead of losing a write, the system serves nothing after the cause."""
         self.types: list[AnomalyType] = []
         self._folder, self._cause, self._dated = folder, cause, dated
         (folder / "db.py").write_text(CLIENT)
@@ -77,6 +80,12 @@ class Lossy:
             ops.append(Op(len(ops), ms * MS, 0, "ok", "txn", node="n0"))
         kind = "G0-process" if len(self.runs) == 1 or self.types else "G-single-process"
         found = [Anomaly(kind, [len(ops) - 2, len(ops) - 1], data={"txns": [[0]], "key": 7})] if cause else []
+        if cause and self.is_outage:
+            ops[-2:] = [
+                Op(len(ops) - 2, (cause.start_ms - 1) * MS, 0, "ok", "txn", node="n0"),
+                Op(len(ops) - 1, ops[-1].time, 0, "fail", "txn", node="n0"),
+            ]
+            found = [Anomaly(TOTAL_OUTAGE, [len(ops) - 1])]
         results = [Result("invalid" if found else "valid", self.checker, found, anomaly_types=self.types)]
         (folder / "run.yaml").write_bytes(msgspec.yaml.encode(spec))
         (folder / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(ops))
@@ -107,6 +116,27 @@ def test_the_first_candidate_is_the_crash_at_the_lost_write(
     assert (len(best.faults), best.nodes, best.options["workload"]) == (1, 1, {"key_count": 1})
     assert best.time_limit < 4
     assert (outcome.sign, outcome.recurred, outcome.reruns) == ("list-append:G-single-process", 5, 5)
+
+
+def test_the_first_candidate_of_an_outage_is_the_crash_that_ended_service(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    system = Lossy(monkeypatch, tmp_path, at("sync 17"))
+    system.checker, system.is_outage = "progress", True
+    system.shrunk(SWEEP)
+    assert [fault.parameters["point"] for fault in system.runs[1].faults] == ["sync 17"]
+    assert system.runs[1].time_limit < 10
+
+
+def test_an_outage_that_needs_an_earlier_fault_is_tried_without_the_later_ones(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    system = Lossy(monkeypatch, tmp_path, lambda spec: at("sync 1")(spec) and at("sync 6")(spec))
+    system.checker, system.is_outage = "progress", True
+    best, _ = system.shrunk(SWEEP)
+    assert system.runs[2].faults == SWEEP[:6]
+    assert best is not None
+    assert len(best.faults) <= 6
 
 
 def test_a_cause_far_from_the_anomaly_is_found_by_halving(
