@@ -1,14 +1,14 @@
 """The steps of ``splitbrain doctor`` for one system. It stops after the first step that finds a problem.
 
 The cheapest step that names most mistakes comes first: the examination of one cluster. The hunt's preparation then
-tries each workload, and brief runs try each fault type.
+tries each workload, further examinations send the remaining request types, and brief runs try each fault type.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -84,6 +84,8 @@ class Checkup:
         self._until = time.monotonic() + LIMIT_S
         self._clusters = 1
         self._shown = 0
+        self._examined: list[str] = []
+        """the workloads that have had an examination"""
         self._timed: list[gate_time.Timed] = []
 
     def run(self) -> list[Row]:
@@ -143,6 +145,7 @@ class Checkup:
         )
 
     def _add_examination(self, found: Examination) -> None:
+        self._examined.append(found.workload)
         served = sum(op.type == "ok" for op in found.history)
         fine = FINE | {
             setup_mistakes.START: f"a cluster of {found.nodes} started in {found.start_s:.1f} s",
@@ -160,17 +163,21 @@ class Checkup:
 
     def _evidence(self, found: Examination, mistake: Mistake) -> list[str]:
         """Store the logs and the history, and quote the nodes' errors if they may say why nothing works."""
-        directory = self.directory / "examination"
+        where = self._stored(found, "examination")
+        has_served = mistake.part not in STARTS and any(op.type == "ok" for op in found.history)
+        if has_served or mistake.part == setup_mistakes.DATA or advice_for(mistake.text):
+            return [where]
+        return [*_logged_errors(found.logs, mistake.text), where]
+
+    def _stored(self, found: Examination, name: str) -> str:
+        """Store the logs and the history in the directory ``name``, and return a line that says where they are."""
+        directory = self.directory / name
         directory.mkdir(parents=True, exist_ok=True)
         for node, log in found.logs.items():
             write_atomic(directory / f"{node}.log", log)
         if found.history:
             history.write(directory / "history.jsonl", found.history)
-        where = f"logs and history: {short_path(directory)}"
-        has_served = mistake.part not in STARTS and any(op.type == "ok" for op in found.history)
-        if has_served or mistake.part == setup_mistakes.DATA or advice_for(mistake.text):
-            return [where]
-        return [*_logged_errors(found.logs, mistake.text), where]
+        return f"logs and history: {short_path(directory)}"
 
     def _prepared(self) -> Prepared:
         spec, choices = self.subject.spec, self.subject.choices
@@ -209,7 +216,9 @@ class Checkup:
         }
         ended = dict(self._execute(specs))
         wrong = {name: text for name, result in ended.items() if (text := _against_workload(result))}
-        untried = [*trials.pending, *(name for name in specs if name not in ended)]
+        mistakes = self._client_mistakes(prepared, suspects={*failed, *wrong})
+        wrong |= {name: found.client_mistake for name, found in mistakes.items()}
+        untried = [*trials.pending, *(name for name in specs if name not in ended and name not in wrong)]
         if working := [name for name in space.workloads if name not in wrong and name not in untried]:
             self.rows.append(Row("workloads", Status.OK, ", ".join(working)))
         if untried:
@@ -225,10 +234,31 @@ class Checkup:
         remedy = declaration if space.system.is_probed else f"pass --workload {','.join(working)}"
         advice = f"; if the system does not support it, {remedy}" if has_others else ""
         for name, text in wrong.items():
-            result = ended[name]
-            again = [f"next: {result.replay}"] if isinstance(result, Entry) else []
+            if name in mistakes:
+                again = [self._stored(mistakes[name], f"examination-{slug(name)}")]
+            else:
+                again = [f"next: {result.replay}"] if isinstance(result := ended[name], Entry) else []
             self.rows.append(Row(name, Status.PROBLEM, f"without faults: {text}{advice}", again))
         self._add_left_out(prepared, is_named=is_named)
+
+    def _client_mistakes(self, prepared: Prepared, suspects: set[str]) -> dict[str, Examination]:
+        """Examine the ``suspects``, and the workloads with new request types. Return those that show a mistake.
+
+        A trial is too small to notice every ignored request. If clusters start slowly, only suspects are examined.
+        """
+        space = prepared.space
+        mistakes = {}
+        with suppress(CutOffError), self._limited(may_build_images=False):
+            for name in space.workloads if self._examined else ():
+                sent = {request for one in self._examined for request in workloads.get(one).requests}
+                is_new = not sent.issuperset(space.system.requests & {*workloads.get(name).requests})
+                if name in suspects or (is_new and not prepared.trials.starts_slowly):
+                    self._begin(f"examining the requests of {name}")
+                    found = setup_mistakes.examine_requests(space, name, say)
+                    self._examined.append(name)
+                    if found.client_mistake:
+                        mistakes[name] = found
+        return mistakes
 
     def _add_left_out(self, prepared: Prepared, *, is_named: bool) -> None:
         """A workload that fails its trial may just not be meant, if others send all of its requests."""

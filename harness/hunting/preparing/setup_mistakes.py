@@ -19,24 +19,27 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.history import NEMESIS, Op
+from checkers.record import Record
 from checkers.result import Result, merge
 from checkers.runs.stats import answers
 from harness.campaigns.calibration.observed_failures import last_logs
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError
-from harness.hunting.preparing import lost_connection, node_files_and_ports, register_probe
+from harness.hunting.preparing import ignored_requests, lost_connection, node_files_and_ports, register_probe
 from harness.hunting.preparing.workload_trials import TRIAL_S, contained, outcome, trial_of
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.workload_ranking import telling
 from harness.live.cluster import LiveCluster
 from harness.live.leftovers import run_scratch
 from harness.live.members.start_failures import advice_for, explain_exit, explain_stalls
+from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
 from harness.planning.guest import natively
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import SECOND
 from harness.running.recording.history_recorder import Recorder
 from harness.running.verdict import client_mistakes
+from harness.running.verdict.checking import run_checkers
 from harness.storage.logs import LOG_FILE
 from splitbrain_loader import UserFileError
 from workloads import registry as workloads
@@ -81,6 +84,8 @@ class Examination(msgspec.Struct):
     checked: list[str] = []
     mistakes: list[Mistake] = []
     history: Sequence[Op] = ()
+    client_mistake: str = ""
+    """the mistake in the client that explains why the history is not valid, if one is evident"""
     logs: dict[str, bytes] = {}
 
     @property
@@ -104,11 +109,18 @@ def examine(space: SearchSpace, say: Callable[[str], None] = lambda _: None) -> 
     return next(filter(_serves, (_examine(space, name, say) for name in alike)), found)
 
 
+def examine_requests(space: SearchSpace, workload: str, say: Callable[[str], None]) -> Examination:
+    """Examine the setup with a further workload, and without a crash."""
+    return _examine(space, workload, say, may_crash=False)
+
+
 def _serves(found: Examination) -> bool:
     return REQUESTS in found.checked and all(one.part != REQUESTS for one in found.problems)
 
 
-def _examine(space: SearchSpace, workload: str, say: Callable[[str], None]) -> Examination:
+def _examine(
+    space: SearchSpace, workload: str, say: Callable[[str], None], *, may_crash: bool = True
+) -> Examination:
     spec = trial_of(space.base, workload)
     if not spec.drivers:
         spec = replace(spec, rate=space.base.rate if "rate" in space.stated else RATE)
@@ -121,7 +133,7 @@ def _examine(space: SearchSpace, workload: str, say: Callable[[str], None]) -> E
         cluster.startup.on_slow = lambda text: say(f"still waiting, because the nodes keep logging: {text}")
         await cluster.start_all()
         found.start_s = time.monotonic() - began
-        await _look(planned, cluster, found, created, space)
+        await _look(planned, cluster, found, created, space, may_kill=may_crash and "kill" in space.faults)
         found.logs = last_logs(Path(folder))  # without the errors that stopping the cluster causes
 
     with run_scratch() as folder:
@@ -145,10 +157,15 @@ def flag_to_skip(space: SearchSpace, faults: Iterable[str]) -> str:
 
 
 async def _look(
-    planned: Plan, cluster: LiveCluster, found: Examination, created: float, space: SearchSpace
+    planned: Plan,
+    cluster: LiveCluster,
+    found: Examination,
+    created: float,
+    space: SearchSpace,
+    *,
+    may_kill: bool,
 ) -> None:
     """``created`` is the Unix time at which the nodes were first started."""
-    may_kill = "kill" in space.faults
     recorder, began = Recorder(None, unbuffered=False), time.time()
     reason, results = await outcome(planned, cluster, recorder)
     history = found.history = recorder.ops
@@ -167,8 +184,9 @@ async def _look(
         found.mistakes.append(Mistake(DATA, misplaced))
     found.checked.append(REQUESTS)
     probed = await register_probe.wrong_result(planned, cluster, history) if planned.sut.is_probed else ""
+    cause = found.client_mistake = _client_mistake(planned, history, results)
     found.mistakes += (
-        _with_stall(one, cluster) for one in _of_requests(planned, history, reason, results, probed)
+        _with_stall(one, cluster) for one in _of_requests(planned, history, reason, results, probed, cause)
     )
     if not (writers and planned.sut.is_probed):
         return
@@ -210,13 +228,26 @@ def _of_data(
         yield Mistake(START, shared, Severity.WARNING)
 
 
+def _client_mistake(planned: Plan, history: Sequence[Op], results: list[Result]) -> str:
+    """Name the mistake in a client file that explains why a history is not valid; "" if none is evident."""
+    if merge(results) == "valid" or not planned.sut.is_probed:
+        return ""
+    if wrong := client_mistakes.wrong_results(history):
+        return wrong
+    failed = [result.checker for result in results if result.verdict == "invalid"]
+
+    def is_valid(ops: list[Op]) -> bool:
+        return merge(run_checkers(failed, Record(ops, options=options_of(planned)))) == "valid"
+
+    return ignored_requests.hint(history, is_valid) if failed else ""
+
+
 def _of_requests(
-    planned: Plan, history: Sequence[Op], reason: str, results: list[Result], probed: str
+    planned: Plan, history: Sequence[Op], reason: str, results: list[Result], probed: str, cause: str
 ) -> Iterator[Mistake]:
-    """``probed`` is what single requests have shown, which is more exact than a history."""
+    """``probed`` is what single requests have shown, and ``cause`` is the client's mistake in the history."""
     late_s = _unserved_s(history)
     verdict = merge(results)
-    cause = client_mistakes.wrong_results(history) if verdict != "valid" and planned.sut.is_probed else ""
     refusals = list(client_mistakes.undeclared_refusals(history, planned.workload.reads))
     if refusals and {one.checker for one in results if one.verdict == "invalid"} == {"progress"}:
         cause = cause or refusals[0]  # the follower rejects reads too, and so seems to be stuck

@@ -22,7 +22,7 @@ ATTEMPTS_MIN = 5
 """At least this many requests must go wrong in the same way before the client is blamed."""
 ANSWERS_MIN = 40
 """An outcome that is often legitimate, such as a failed comparison, must occur this often to blame the client."""
-RESULTS = ("read", "dequeue")
+RESULTS = ("read", "get", "dequeue")
 """These operations return data that other operations have stored."""
 NUMBER = re.compile(r"-?\d{1,18}\s{0,2}")
 CREDENTIALS = re.compile(
@@ -162,14 +162,15 @@ def _missing_results(history: Sequence[Op]) -> str:
     """Recognize a client whose reads all return nothing, although its writes succeed."""
     done = _client_ops(history, "ok")
     results = [op for op in done if op.f in RESULTS]
-    writes = len(done) - len(results)
-    if len(results) < ATTEMPTS_MIN or writes < ATTEMPTS_MIN:
+    writes = [op.f for op in done if op.f not in RESULTS]
+    if len(results) < ATTEMPTS_MIN or len(writes) < ATTEMPTS_MIN:
         return ""
     if any(op.value not in (None, []) for op in results):
         return ""
+    kinds = " and ".join(f"`{kind}`" for kind in sorted(set(writes)))
     return (
         f"every `{results[0].f}` returned nothing, although writes were acknowledged; check that `invoke` has a "
-        "`return` for the value, and that it raises an error if the server rejects a request"
+        f"`return` for the value, that it handles {kinds}, and that it raises an error for a rejected request"
     )
 
 
