@@ -75,6 +75,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/failures/shrink_failures.py",
         "harness/campaigns/executing/cluster_concurrency.py",
         "harness/campaigns/results/starvation.py",
+        "harness/systems/embedded.py",
         "harness/systems/user_client.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",

@@ -14,11 +14,12 @@ import socket
 import socketserver
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
@@ -47,6 +48,10 @@ ROOT = Path(__file__).parents[2]
 STACKS_FILE = "stacks.txt"
 STACKS_SIGNAL = "SIGWINCH"
 """Makes the node write its threads' stacks to ``STACKS_FILE``, beside its log. Other programs ignore this signal."""
+REOPEN_PAUSE_FACTOR = 4
+"""After ``open_once`` fails, it is not called for this many times the CPU time that it used."""
+REOPEN_PAUSE_MAX_S = 0.5
+"""That pause lasts at most this long, because it adds to the library's recovery time."""
 
 
 class Embedded:
@@ -119,6 +124,19 @@ def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
     return {**namespace, "port": PORT, "command": command, "Client": Remote}
 
 
+class _FailedOpen(NamedTuple):
+    """A call of ``open_once`` that failed with ``error`` at the time ``ended``, after using ``cpu_s``."""
+
+    error: str
+    ended: float
+    cpu_s: float
+
+    def is_recent(self) -> bool:
+        """Return whether the pause after the call still lasts. A fault that sets the clock back ends it."""
+        pause_s = min(REOPEN_PAUSE_FACTOR * self.cpu_s, REOPEN_PAUSE_MAX_S)
+        return 0 <= time.monotonic() - self.ended < pause_s
+
+
 class Library:
     """What a node's clients open: its directory, or the handle that they share if the file has ``open_once``."""
 
@@ -126,18 +144,31 @@ class Library:
         self._open_once = open_once
         self._handle: Any = directory
         self._lock = threading.Lock()
+        self._failure: _FailedOpen | None = None
 
     def handle(self) -> Any:
-        """Return the argument of a client's ``open``. If ``open_once`` fails, the next client calls it again."""
+        """Return the argument of a client's ``open``.
+
+        If ``open_once`` fails, the clients that waited for it get its error, as do those that come soon after.
+        If each called it again, a broken library would take a whole CPU, and they would time out in the queue.
+        """
+        failure_before_waiting = self._failure
         with self._lock:
-            if self._open_once is not None:
-                try:
-                    self._handle = self._open_once(self._handle)
-                except MISTAKES:
-                    raise
-                except Exception as e:
-                    raise RefusedError(UNSERVED, f"{CANNOT_OPEN}{type(e).__name__}: {e}") from e
-                self._open_once = None
+            if self._open_once is None:
+                return self._handle
+            failure = self._failure
+            if failure is not None and (failure is not failure_before_waiting or failure.is_recent()):
+                raise RefusedError(UNSERVED, failure.error)
+            cpu_before_s = time.process_time()
+            try:
+                self._handle = self._open_once(self._handle)
+            except MISTAKES:
+                raise
+            except Exception as e:
+                error = f"{CANNOT_OPEN}{type(e).__name__}: {e}"
+                self._failure = _FailedOpen(error, time.monotonic(), time.process_time() - cpu_before_s)
+                raise RefusedError(UNSERVED, error) from e
+            self._open_once = None
             return self._handle
 
     def close(self) -> None:

@@ -4,11 +4,15 @@ import logging
 import subprocess
 import sys
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Barrier, Lock
+from types import SimpleNamespace
 
 import pytest
 
 from harness.live.third_party.client_output import LOG_FILE, logging_to
+from harness.systems import embedded
 from harness.systems.embedded import Library
 from harness.systems.libraries import libraries_of
 from harness.systems.port import RefusedError
@@ -82,6 +86,65 @@ def test_a_command_is_rejected(call):
     refused(run(call, IN_MEMORY + "command = ['true']"), "command", "Embedded")
 
 
+@pytest.fixture
+def clock(monkeypatch):
+    """Replace the node's clocks with ones that advance only when the test sets them."""
+    clock = SimpleNamespace(now=0.0, cpu_s=0.0)
+    clocks = SimpleNamespace(monotonic=lambda: clock.now, process_time=lambda: clock.cpu_s)
+    monkeypatch.setattr(embedded, "time", clocks)
+    return clock
+
+
+@pytest.mark.parametrize(
+    ("cpu_s", "later_s", "calls"),
+    [(0.1, 0.3, 1), (0.1, 0.45, 2), (0.001, 0.01, 2), (9, 0.6, 2), (0.1, -60, 2)],
+)
+def test_a_costly_open_that_failed_is_repeated_after_a_pause(tmp_path, clock, cpu_s, later_s, calls):
+    opened = []
+
+    def fail(directory):
+        opened.append(directory)
+        clock.cpu_s += cpu_s
+        raise RuntimeError("bad index")
+
+    library = Library(fail, tmp_path)
+    for now in (0, later_s):
+        clock.now = now
+        with pytest.raises(RefusedError, match="bad index"):
+            library.handle()
+    assert len(opened) == calls
+
+
+@pytest.mark.usefixtures("clock")
+def test_clients_that_wait_for_an_open_share_its_failure(tmp_path):
+    clients = 4
+    opened = []
+    all_waiting = Barrier(clients)
+    lock = Lock()
+
+    class CrowdedLock:
+        """Admits the first client only when all of them wait."""
+
+        def __enter__(self):
+            all_waiting.wait()
+            lock.acquire()
+
+        def __exit__(self, *_):
+            lock.release()
+
+    def fail(directory):
+        opened.append(directory)
+        raise RuntimeError("bad index")
+
+    library = Library(fail, tmp_path)
+    library._lock = CrowdedLock()
+    with ThreadPoolExecutor(clients) as pool:
+        attempts = [pool.submit(library.handle) for _ in range(clients)]
+    assert all("bad index" in str(attempt.exception()) for attempt in attempts)
+    assert len(opened) == 1
+
+
+@pytest.mark.usefixtures("clock")
 def test_a_library_is_opened_once_after_any_failures_and_then_closed(tmp_path):
     library = Library(lambda directory: (directory / "data").open(), tmp_path)
     with pytest.raises(RefusedError, match="FileNotFoundError"):
