@@ -36,6 +36,8 @@ class Outage(NamedTuple):
     quorum: Quorum
     healthy: int
     overdue: list[Failure]
+    telling: Failure | None = None
+    """This request's error describes the outage, in place of the timeout of the last overdue one."""
 
     @property
     def failed(self) -> list[Failure]:
@@ -60,7 +62,7 @@ class Outage(NamedTuple):
             "since_ns": max(served, min(failure.sent for failure in failed)),
             "until_ns": max(failure.ended for failure in failed),
             "allowance_ns": self.overdue[0].sent - self.healthy,
-            "error": error_text(self.overdue[-1].error),
+            "error": error_text((self.telling or self.overdue[-1]).error),
             **({"groups": list(self.streak.needs)} if self.streak.needs else {}),
         }
 

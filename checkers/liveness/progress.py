@@ -26,6 +26,7 @@ from checkers.declarations import (
     Severity,
     Topic,
 )
+from checkers.errors import is_timeout
 from checkers.exemptions import with_exemptions
 from checkers.faults import FINAL, MAIN, PHASE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds
@@ -37,7 +38,7 @@ from checkers.liveness.pace import Window
 from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
 from checkers.liveness.recovery import Recovering, Recovery
 from checkers.liveness.required_service import longest_with_quorum
-from checkers.liveness.service import Streak, is_served
+from checkers.liveness.service import Failure, Streak, is_served
 from checkers.liveness.streaks import Streaks
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
@@ -318,7 +319,7 @@ class Progress(Running):
             total = self._is_total(streak, faults)
             idle = total or (self._is_final(streak) and streak.since <= faults.calm and not streak.is_narrow)
             if outage := rule.outage(streak, begin, idle=idle, total=total):
-                found.append(outage)
+                found.append(outage._replace(telling=self._telling_failure(outage, streaks)))
         keys = [outage for outage in found if outage.streak.key is not None]
         dead = {outage.streak.key for outage in keys}
         wider = [outage for outage in found if _is_wider(outage, dead)]
@@ -326,6 +327,20 @@ class Progress(Running):
         anomalies = [self._anomaly(outage, rule, faults) for outage in chosen[:KEPT_MAX]]
         stopped = [anomaly for anomaly in anomalies if anomaly.type == "no-progress-after-heal"]
         return stopped[:1] or sorted(anomalies, key=lambda anomaly: self.anomalies.index(anomaly.type))
+
+    def _telling_failure(self, outage: Outage, streaks: list[Streak]) -> Failure | None:
+        """Return the last failure that says why the only node never served again, if a timeout proved that.
+
+        A broken node may be so slow to fail that only patient requests, such as the final reads, get its error.
+        Among several nodes, an error may be a backup's, which says nothing about the timeout.
+        """
+        proof = outage.overdue[-1]
+        is_only_node = self._asked == {proof.node}
+        if not (is_only_node and self._last_served < proof.sent and is_timeout(proof.error)):
+            return None
+        later = (failure for streak in streaks for failure in streak.failures if failure.sent >= proof.sent)
+        telling = (failure for failure in later if failure.error and not is_timeout(failure.error))
+        return max(telling, key=lambda failure: failure.ended, default=None)
 
     def _anomaly(self, outage: Outage, rule: Rule, faults: Timeline) -> Anomaly:
         streak, data = outage.streak, outage.facts()
