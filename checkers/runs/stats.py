@@ -29,6 +29,10 @@ SILENCE = frozenset({None, 0, NO_NODE, 13})
 UNOPENED, NO_OVERLAP = "clients-did-not-open", "no-overlap"
 """reasons that the harness adds to this checker's result: of an unknown verdict, and of a warning"""
 
+STANDBY_ADVICE = (
+    "If some nodes reject requests by design, as standbys do, lower the checker option `min_ok_fraction`"
+)
+
 PPM = 1_000_000
 
 
@@ -96,6 +100,8 @@ class Stats:
         if not why:
             return Result("valid", self.name, coverage=coverage)
         reason = "no-operations" if not rows else "never-ok" if silent else "too-few-responses"
+        if reason == "too-few-responses" and _may_have_standbys(found):
+            why += f". {STANDBY_ADVICE}"
         return Result("unknown", self.name, why=why, coverage=coverage, reason=reason)
 
     @staticmethod
@@ -111,10 +117,14 @@ class Stats:
             share, least = done * 1000 // total, least_ppm // 1000
             return (
                 f"only {done} of {total} operations completed normally ({share / 10} %; expected at least "
-                f"{least / 10} %). If some nodes reject requests by design, as standbys do, lower the checker "
-                "option `min_ok_fraction`"
+                f"{least / 10} %)"
             )
         return ""
+
+
+def _may_have_standbys(found: list[Operation]) -> bool:
+    """Return whether the requests went to several nodes, so that some of those may be standbys."""
+    return len({operation.invoke.node for operation in found}) > 1
 
 
 def _reason(found: list[Operation]) -> str:
@@ -129,16 +139,14 @@ def _reason(found: list[Operation]) -> str:
 
 
 def _at_running_nodes(found: list[Operation], history: Sequence[Op]) -> list[Operation]:
-    """Drop the requests that found no node because a fault had taken it down."""
+    """Drop the requests that found no node because a fault was stopping it or had taken it down."""
     if not any(map(_found_no_node, found)):
         return found
     down: dict[str | None, list[tuple[int, float]]] = {}
     for fault in faults(history):
         if fault.start is not None and LIFE in fault.takes:
             for node in fault.targets:
-                down.setdefault(node, []).append(
-                    (fault.start.time, fault.stop.time if fault.stop else math.inf)
-                )
+                down.setdefault(node, []).append((fault.since, fault.stop.time if fault.stop else math.inf))
     return [
         o
         for o in found

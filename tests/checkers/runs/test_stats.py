@@ -103,6 +103,23 @@ def test_requests_to_a_killed_node_do_not_count(killed: str, verdict: str) -> No
     assert h.judge(Stats()).verdict == verdict
 
 
+def test_requests_to_a_node_that_is_slow_to_stop_do_not_count() -> None:
+    h = history(1, 99, [1, "connection refused"])
+    since = h.ops[2].time
+    h.nemesis("restart", {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["life"], "since": since})
+    assert h.judge(Stats()).verdict == "valid"
+
+
+@pytest.mark.parametrize(("node", "is_advised"), [("n0", False), ("n1", True)])
+def test_standbys_are_suggested_only_among_several_nodes(node: str, is_advised: bool) -> None:
+    h = history(1, 99)
+    h.invoke(1, "write", 1, node=node)
+    h.ok(1, "write", 1)
+    result = h.judge(Stats())
+    assert result.verdict == "unknown"
+    assert ("standbys" in result.why) == is_advised
+
+
 @pytest.mark.parametrize(("recovers", "verdict"), [(False, "valid"), (True, "unknown")])
 def test_calls_of_drivers_do_not_count_from_a_fault_until_one_succeeds(recovers: bool, verdict: str) -> None:
     h = history(2)
