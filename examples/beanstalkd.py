@@ -1,4 +1,4 @@
-"""One beanstalkd that syncs its write-ahead log before each answer (`-f0`). docs/systems.md has the findings.
+"""One beanstalkd that syncs its write-ahead log before each answer (`-f0`). docs/bugs-found.md has the findings.
 
 Install `beanstalkd` on the PATH. Each element of the set is a job that waits in a tube of its own. Other jobs come
 and go, and the log files are small, so that a short run compacts the log many times.

@@ -1,7 +1,7 @@
 """One Chroma server, which promises that a write is in its write-ahead log before it is acknowledged.
 
 `pip install chromadb` puts `chroma` on the PATH. Each value is stored as an embedding, so reads use the vector
-index. docs/systems.md has the findings.
+index. docs/bugs-found.md has the findings.
 """
 
 from typing import Any

@@ -1,7 +1,7 @@
 """A distributed MinIO with one drive per node. It promises read-after-write and list-after-write consistency.
 
 Install `minio` on the PATH (conda-forge's `minio-server`). In a container, MinIO rejects loopback addresses, so
-Splitbrain needs root there. docs/systems.md has the findings.
+Splitbrain needs root there. docs/bugs-found.md has the findings.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-# Kills Turso as a checkpoint is about to empty the write-ahead log (docs/systems.md).
+# Kills Turso as a checkpoint is about to empty the write-ahead log (docs/bugs-found.md).
 format: 1
 faults:
 - {start_ms: 300, stop_ms: 4000, family: maintenance, shape: frequent, target: [n0],

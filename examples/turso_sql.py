@@ -1,4 +1,4 @@
-"""Turso, an embedded SQL database: `pip install pyturso` beside Splitbrain. docs/systems.md has the findings."""
+"""Turso, an embedded SQL database: `pip install pyturso` beside Splitbrain. docs/bugs-found.md has the findings."""
 
 from pathlib import Path
 from typing import Any
