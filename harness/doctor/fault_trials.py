@@ -32,6 +32,8 @@ TO_CHECK = {
     "lose-reply": "neither the client nor its library retries a request",
 }
 """fault type -> what is most often wrong with the setup if a third-party system's results are wrong under it"""
+READ_LOGS = "look in the nodes' logs for why they did not recover"
+"""the advice for an outage of a third-party system, which its setup can cause under any fault"""
 UPGRADE_S = 10.0
 REASON_MAX = 500
 
@@ -122,11 +124,8 @@ def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | Job
 
 def _of_failures(space: SearchSpace, specs: Mapping[str, RunSpec], failed: Mapping[str, Entry]) -> Row:
     """Return one row for all invalid runs, so that one flag leaves out all of their faults."""
-    checks = dict.fromkeys(
-        f"check that {TO_CHECK[family]}"
-        for family, result in failed.items()
-        if family in TO_CHECK and not (specs[family].simulated or result.is_liveness)
-    )
+    advice = (_advice(family, result) for family, result in failed.items() if not specs[family].simulated)
+    checks = dict.fromkeys(filter(None, advice))
     leave_out = f"if it does not promise to survive that, pass {flag_to_skip(space, failed)}"
     text = "; ".join([f"the system failed under {listing(list(failed))}", *checks, leave_out])
     details = [
@@ -135,6 +134,13 @@ def _of_failures(space: SearchSpace, specs: Mapping[str, RunSpec], failed: Mappi
         for line in (f"{family}: {_reason(result)}", f"next: {result.replay}")
     ]
     return Row(PART, Status.WARNING, text, details)
+
+
+def _advice(family: str, result: Entry) -> str:
+    """Return what to check in the setup of a third-party system that has failed, or "" if nothing is suspect."""
+    if result.is_liveness:
+        return READ_LOGS
+    return f"check that {TO_CHECK[family]}" if family in TO_CHECK else ""
 
 
 def _reason(result: Entry) -> str:
