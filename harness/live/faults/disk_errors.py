@@ -121,10 +121,7 @@ class FaultyDisk:
                 return self._disk.write(fd, data[: end - offset], offset)
         self.check_writable(needs_space=not room)
         self._counts.fitted += self.is_full
-        written = self._disk.write(fd, data, offset, may_sync=False)
-        if self._disk.is_synchronous(fd):
-            self.sync(fd, data_only=True)
-        return written
+        return self._disk.write(fd, data, offset)
 
     def sync(self, fd: int, *, data_only: bool) -> None:
         """Sync a file. Only a sync that has pages to write can fail, so a repeated one succeeds."""

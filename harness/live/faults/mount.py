@@ -48,7 +48,7 @@ import msgspec
 from harness.live.faults.disk_errors import FaultyDisk
 from harness.live.faults.disk_events import DiskEventWriter
 from harness.live.faults.intercept import REQUEST
-from harness.live.faults.unsynced import HIDDEN, NO_ATIME, PAGE, Disk, Lost, pages_of
+from harness.live.faults.unsynced import HIDDEN, NO_ATIME, PAGE, SYNCHRONOUS, Disk, Lost, pages_of
 from harness.planning.random_streams import Streams
 from nemeses.fault import DISK_ERROR, RENAME
 from nemeses.port import DiskTrouble
@@ -179,13 +179,18 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         finally:
             fcntl.fcntl(fh, fcntl.F_SETFL, NO_ATIME)
 
-    def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
+    def write(self, data: bytes, offset: int, fh: int, *, is_synchronous: bool) -> int:
+        """Serve a program's write. Only ``Session.write`` calls this."""
         self._note_write()
-        written = 0
+        disk = self._faulty if self._is_troubled() else self._disk
+        is_complete = False
         try:
-            written = (self._faulty if self._is_troubled() else self._disk).write(fh, data, offset)
+            written = disk.write(fh, data, offset)
+            if is_synchronous:
+                disk.sync(fh, data_only=True)
+            is_complete = written == len(data)
         finally:
-            if written < len(data):
+            if not is_complete:
                 _expire_cache(fh)
         return written
 
@@ -196,7 +201,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         SIGBUS at the store, which a FUSE server never sees. O_SYNC does not apply to stores.
         """
         self._note_write()
-        return self._disk.write(fh, data, offset, may_sync=False)
+        return self._disk.write(fh, data, offset)
 
     def truncate(self, path: str, length: int, fh: int | None = None) -> int:
         self._check_writable()
@@ -332,7 +337,8 @@ class Session(mfusepy.FUSE):  # type: ignore[misc]
     """Looks at the flags and descriptors that mfusepy hides.
 
     A program may set O_DIRECT after it has opened a file. Only a flag identifies the write-back of mapped pages,
-    because the kernel may send it with the pid of the program or of a kernel thread.
+    because the kernel may send it with the pid of the program or of a kernel thread. A write is synchronous by its
+    own flags: those of the descriptor lack RWF_DSYNC, and no sync follows a direct write through AIO or io_uring.
     """
 
     def read(self, path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
@@ -340,10 +346,12 @@ class Session(mfusepy.FUSE):  # type: ignore[misc]
             self.operations.bypass_cache(os.fsdecode(path), size, offset)
         return super().read(path, buffer, size, offset, info)
 
-    def write(self, path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
+    def write(self, _path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
+        data, fh = ctypes.string_at(buffer, size), info.contents.fh
         if info.contents.writepage:
-            return self.operations.write_back(ctypes.string_at(buffer, size), offset, info.contents.fh)
-        return super().write(path, buffer, size, offset, info)
+            return self.operations.write_back(data, offset, fh)
+        is_synchronous = bool(info.contents.flags & SYNCHRONOUS)
+        return self.operations.write(data, offset, fh, is_synchronous=is_synchronous)
 
     def truncate_fuse_3(self, path: bytes | None, length: int, info: Any) -> Any:
         if path is None:

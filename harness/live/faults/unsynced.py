@@ -2,7 +2,7 @@
 
 File contents behave as in LazyFS (github.com/dsrhaslab/lazyfs), and directories as in ext4 with ``data=ordered``:
 
-- A file's data and size become durable on fsync or fdatasync, or immediately with O_SYNC or O_DSYNC. Modes, owners
+- A file's data and size become durable on fsync or fdatasync, which synchronous writes include. Modes, owners
   and timestamps are durable immediately.
 - All directory changes (create, rename, unlink and so on) share one journal. An fsync of any changed file or
   directory commits the whole journal; fdatasync does so only for a new or resized file.
@@ -151,8 +151,8 @@ class Disk:
         self._hidden: dict[int, list[str]] = {}
         """inode of a file that was removed while it was open -> the real paths of its hidden names"""
         self._files: dict[int, Unsynced] = {}
-        self._open: dict[int, tuple[int, bool]] = {}
-        """descriptor of an open file -> (its inode, whether each write to it is synced at once)"""
+        self._open: dict[int, int] = {}
+        """descriptor of an open file -> its inode"""
         self._untold: set[int] = set()
         """the descriptors that have yet to report a sync that failed through another one"""
         self._reserved: dict[int, list[range]] = {}
@@ -195,7 +195,7 @@ class Disk:
             mode,
         )
         inode = os.fstat(fd).st_ino
-        self._open[fd] = inode, bool(flags & SYNCHRONOUS)
+        self._open[fd] = inode
         if created:
             self._files[inode] = Unsynced(0, self._now(), fresh=True)
             self._reserved.pop(inode, None)
@@ -205,16 +205,15 @@ class Disk:
         return fd
 
     def close(self, fd: int) -> None:
-        inode, _ = self._open.pop(fd)
+        inode = self._open.pop(fd)
         self._untold.discard(fd)
         os.close(fd)
-        if inode in self._hidden and all(inode != other for other, _ in self._open.values()):
+        if inode in self._hidden and inode not in self._open.values():
             self._drop_hidden(inode)
 
-    def write(self, fd: int, data: bytes, offset: int, *, may_sync: bool = True) -> int:
-        """Write to a file, and sync it if it was opened for synchronous writes, unless ``may_sync`` is false."""
-        inode, synchronous = self._open[fd]
-        file = self._unsynced(fd, inode)
+    def write(self, fd: int, data: bytes, offset: int) -> int:
+        """Write to a file. For a synchronous write, the caller then calls ``sync``."""
+        file = self._unsynced(fd, self._open[fd])
         file.keep(fd, offset, offset + len(data))
         file.writes += 1
         written = os.pwrite(fd, data, offset)
@@ -222,15 +221,10 @@ class Disk:
         file.dirty.update(pages)
         if file.failed:
             file.failed.difference_update(pages)
-        if synchronous and may_sync:
-            self.sync(fd, data_only=True)
         return written
 
-    def is_synchronous(self, fd: int) -> bool:
-        return self._open[fd][1]
-
     def truncate(self, fd: int, length: int) -> None:
-        inode = self._open[fd][0]
+        inode = self._open[fd]
         if inode in self._reserved and length <= _size(fd):
             kept = pages_of(0, length)
             self._reserved[inode] = [kept[pages.start : pages.stop] for pages in self._reserved[inode]]
@@ -246,12 +240,12 @@ class Disk:
         """Reserve space, as fallocate does. The real file stays sparse."""
         if not keeps_size and offset + length > _size(fd):
             self.truncate(fd, offset + length)
-        self._reserved.setdefault(self._open[fd][0], []).append(pages_of(offset, length))
+        self._reserved.setdefault(self._open[fd], []).append(pages_of(offset, length))
 
     def reserved(self, fd: int, offset: int) -> int:
         """Return how many bytes are reserved from this offset on, without a gap."""
         end = offset
-        for pages in sorted(self._reserved.get(self._open[fd][0], ()), key=lambda pages: pages.start):
+        for pages in sorted(self._reserved.get(self._open[fd], ()), key=lambda pages: pages.start):
             if end // PAGE in pages:
                 end = pages.stop * PAGE
         return end - offset
@@ -262,7 +256,7 @@ class Disk:
 
     def sync(self, fd: int, *, data_only: bool = False) -> None:
         """Sync a file. Then raise OSError if another descriptor's sync has failed since this one's last."""
-        inode = self._open[fd][0]
+        inode = self._open[fd]
         self.syncs += 1
         file = self._files.pop(inode, None)
         if self._names:
@@ -282,7 +276,7 @@ class Disk:
 
     def fail_sync(self, fd: int) -> bool:
         """Mark a file's dirty pages as clean without writing them. Return whether it had any."""
-        inode = self._open[fd][0]
+        inode = self._open[fd]
         file = self._files.get(inode)
         if file is None or not file.dirty:
             return False
@@ -290,7 +284,7 @@ class Disk:
         file.failed |= file.dirty
         file.dirty = set()
         self.has_stale_cache = True
-        self._untold.update(other for other, (opened, _) in self._open.items() if opened == inode)
+        self._untold.update(other for other, opened in self._open.items() if opened == inode)
         self._untold.remove(fd)
         return True
 

@@ -11,6 +11,8 @@ import fcntl
 import json
 import mmap
 import os
+import platform
+import struct
 import sys
 from functools import partial
 from itertools import groupby
@@ -20,6 +22,10 @@ PAGE = 4096
 DOOMED = b"b"
 """the byte of which the writes consist that fail to reach the disk"""
 libc = ctypes.CDLL(None)
+AIO_CALLS = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}
+"""machine -> the numbers of io_setup, io_submit, io_getevents and io_destroy"""
+IOCB = struct.Struct("QIiHhIQQqQII")
+IOCB_CMD_PWRITE = 1
 
 
 def outcome(call, *arguments):
@@ -32,6 +38,28 @@ def outcome(call, *arguments):
 
 def runs(data):
     return " ".join(f"{chr(byte) if byte else 0}*{len(list(run))}" for byte, run in groupby(data))
+
+
+def aio_write(fd, data, flags):
+    """Write at the start of a file through the kernel's AIO, and wait for the result."""
+    setup, submit, get_events, destroy = AIO_CALLS[platform.machine()]
+    context, one = ctypes.c_ulong(), ctypes.c_long(1)
+    assert libc.syscall(setup, one, ctypes.byref(context)) == 0
+    aligned = mmap.mmap(-1, len(data))
+    aligned[:] = data
+    address = ctypes.addressof(ctypes.c_char.from_buffer(aligned))
+    request = ctypes.c_char_p(IOCB.pack(0, 0, flags, IOCB_CMD_PWRITE, 0, fd, address, len(data), 0, 0, 0, 0))
+    assert libc.syscall(submit, context, one, ctypes.byref(request)) == 1
+    event = (ctypes.c_int64 * 4)()
+    assert libc.syscall(get_events, context, one, one, event, None) == 1
+    libc.syscall(destroy, context)
+    result = event[2]
+    if result < 0:
+        raise OSError(-result, os.strerror(-result))
+
+
+def flagged_write(fd, data, flags):
+    os.pwritev(fd, [data], 0, flags)
 
 
 class File:
@@ -117,6 +145,22 @@ def no_sync(file):
     return file.read() == file.after("power-loss")
 
 
+def synchronous_write(write, open_flags, write_flags, file):
+    """Overwrite many pages, so that a power loss would hardly spare them all."""
+    os.pwrite(file.fd, b"a" * 50 * PAGE, 0)
+    os.fsync(file.fd)
+    write(file.open(open_flags), b"c" * 50 * PAGE, write_flags)
+    return file.after("power-loss")
+
+
+def failed_aio_write(file):
+    direct = file.open(os.O_DIRECT)
+    file.cause("fail")
+    result = outcome(aio_write, direct, DOOMED * PAGE, os.RWF_DSYNC)
+    file.cause("heal")
+    return result, file.after("reboot")
+
+
 def reserved_space(mode, file):
     assert libc.fallocate(file.fd, mode, ctypes.c_long(2 * PAGE), ctypes.c_long(4 * PAGE)) == 0
     os.fsync(file.fd)
@@ -176,6 +220,13 @@ CASES = {
     "syncfs": partial(whole_sync, "syncfs"),
     "sync": partial(whole_sync, "sync"),
     "no-sync": no_sync,
+    "O_SYNC": partial(synchronous_write, flagged_write, os.O_SYNC, 0),
+    "O_DSYNC": partial(synchronous_write, flagged_write, os.O_DSYNC, 0),
+    "RWF_DSYNC": partial(synchronous_write, flagged_write, 0, os.RWF_DSYNC),
+    "aio-O_DSYNC": partial(synchronous_write, aio_write, os.O_DIRECT | os.O_DSYNC, 0),
+    "aio-RWF_DSYNC": partial(synchronous_write, aio_write, os.O_DIRECT, os.RWF_DSYNC),
+    "aio-RWF_SYNC": partial(synchronous_write, aio_write, os.O_DIRECT, os.RWF_SYNC),
+    "aio-failure": failed_aio_write,
     "reserved-space": partial(reserved_space, 0),
     "reserved-space-beyond-the-end": partial(reserved_space, 1),
     "full-overwrite": full_overwrite,

@@ -84,6 +84,13 @@ def test_calls_that_write_or_bypass_the_cache_reach_the_model(tmp_path, has_poin
     assert asyncio.run(on_model(tmp_path, expected, has_points=has_points)) == expected
 
 
+@pytest.mark.needs("fuse", "seccomp")
+def test_every_kind_of_synchronous_write_is_durable_and_can_fail(tmp_path):
+    durable = [name for name in disk_calls.CASES if name.endswith("SYNC")]
+    expected = dict.fromkeys(durable, "c*204800") | {"aio-failure": ["EIO", "a*8192"]}
+    assert asyncio.run(on_model(tmp_path, expected)) == expected
+
+
 def test_a_program_that_cannot_be_watched_runs_with_a_warning(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(intercept, "SET_MODE_FILTER", 99)
     earlier = set(threading.enumerate())

@@ -76,13 +76,6 @@ def test_any_name_of_a_lost_file_can_be_recorded(disk: Disk) -> None:
     assert (len(file.path), file.path[-3:], file.size) == (PATH_MAX, ".db", None)
 
 
-@pytest.mark.parametrize("flag", [os.O_SYNC, os.O_DSYNC])
-def test_synchronous_writes_survive(disk: Disk, flag: int) -> None:
-    put(disk, "log", b"at once", flags=flag)
-    disk.lose(Fates())
-    assert contents(disk) == {"log": b"at once"}
-
-
 def test_a_file_that_was_cut_short_is_whole_again(disk: Disk) -> None:
     put(disk, "db", b"x" * 3 * PAGE, sync=True)
     fd = disk.open("db", os.O_RDWR | os.O_TRUNC)
