@@ -476,7 +476,7 @@ class CampaignRunner:
         elif reason_to_ignore:
             node_data.delete(Path(job.folder))
             self._end_without_entry(job, reason_to_ignore)
-        elif isinstance(result, JobError) and result.at_start and shared:
+        elif isinstance(result, JobError) and result.may_be_crowded and shared:
             notice = self._failed_starts.add(job, result)
             self.progress.note(notice, ended=job.relative)
         elif isinstance(result, Entry) and shared and self._needs_rerun(job, result):
@@ -716,7 +716,8 @@ def _store_error(job: Job, error: JobError) -> Entry:
     entry = blank(job)
     if error.usage:
         entry.refused = True
-        entry.why = f"the run could not start: {error.message}"
+        verb = "finish" if error.timed_out else "start"
+        entry.why = f"the run could not {verb}: {error.message}"
     else:
         entry.failed = True
         entry.why = f"internal error in splitbrain: {error.message}"

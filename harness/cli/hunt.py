@@ -66,7 +66,7 @@ OUTCOMES = {
     OK: "no failures found",
     INVALID: "failures found",
     UNKNOWN: "inconclusive: too few runs could be checked",
-    USAGE: "inconclusive: at least one run could not start",
+    USAGE: "inconclusive: at least one run could not start or finish",
     FAILED: "inconclusive: at least one run did not finish because of an internal error",
 }
 """exit code -> the start of the line with the hunt's result"""

@@ -195,7 +195,7 @@ def _check_execution(entries: Sequence[Entry], missing: int, checklist: _Checkli
         checklist.add("sound harness", text, met=False, code=FAILED)
     not_started = sum(entry.refused for entry in entries)
     if not_started:
-        text = f"{plural(not_started, 'run')} could not start"
+        text = f"{plural(not_started, 'run')} could not start or finish"
         checklist.add("all runs could start", text, met=False, code=USAGE)
     if missing:
         checklist.add("all runs made", f"{plural(missing, 'run')} not executed", met=False, code=FAILED)

@@ -1,4 +1,4 @@
-"""Retries the runs whose cluster failed to start while other clusters were running.
+"""Retries the runs whose cluster failed to start or to respond while other clusters were running.
 
 The others may have been the cause, so the number of clusters at once is halved. Later results raise it again.
 """
@@ -37,7 +37,8 @@ class FailedStarts:
             return ""
         limit = self._clusters.limit
         pace = "one at a time" if limit == 1 else f"{limit} at once"
-        return f"a cluster failed to start while others were running, so clusters now run {pace}: {error.message}"
+        verb = "respond" if error.timed_out else "start"
+        return f"a cluster failed to {verb} while others were running, so clusters now run {pace}: {error.message}"
 
     def restore_limit(self, job: Job, result: Entry | JobError, *, shared: bool) -> None:
         """Raise the number of clusters again, if a result shows that failed starts need not have lowered it.
@@ -46,8 +47,8 @@ class FailedStarts:
         """
         is_retry = self._failures_by_run[job.planned.number] > 0
         if isinstance(result, JobError):
-            if is_retry and result.at_start and not shared:
-                # It does not start alone either, so the other clusters were not the cause.
+            if is_retry and result.may_be_crowded and not shared:
+                # It fails alone too, so the other clusters were not the cause.
                 self._clusters.recover(job.name, CLUSTERS_MAX)
         elif shared:
             self._clusters.recover(job.name)

@@ -29,6 +29,7 @@ from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
+from harness.live.remote.port import UnknownOutcomeError
 from harness.planning.plan import looked_up
 from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
@@ -105,6 +106,13 @@ class JobError(msgspec.Struct, frozen=True):
     """The cluster did not start."""
     cut_off: bool = False
     """The run was ended early."""
+    timed_out: bool = False
+    """A container or a host did not answer one of the harness's commands, such as one that injects a fault."""
+
+    @property
+    def may_be_crowded(self) -> bool:
+        """Whether other clusters can cause such an error, by taking a port or the CPUs."""
+        return self.at_start or self.timed_out
 
 
 def attempt(job: Job | Batch) -> Any:
@@ -148,6 +156,8 @@ def guarded(job: Job, action: Callable[[], Entry]) -> Entry | JobError:
         return entry
     except CutOffError as error:
         return JobError(str(error), traceback="", cut_off=True)
+    except UnknownOutcomeError as error:
+        return JobError(str(error), traceback="", usage=True, timed_out=True)
     except UsageError as error:
         return JobError(str(error), traceback="", usage=True, at_start=isinstance(error, StartError))
     except Exception as error:  # noqa: BLE001 (any error concerns this run alone)

@@ -171,7 +171,7 @@ class Entry(msgspec.Struct, kw_only=True):
     failed: bool = False
     """The harness had an internal error."""
     refused: bool = False
-    """The run could not start, for the reason in ``why``."""
+    """The run could not start or finish, for the reason in ``why``."""
     history_sha256: str = ""
     """A replay of a simulated run must reproduce this hash, and that of the trace."""
     trace_sha256: str = ""

@@ -19,6 +19,7 @@ from harness.campaigns.output.campaign_json import State
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_state
 from harness.live.errors import StartError
+from harness.live.remote.port import UnknownOutcomeError
 from harness.planning.spec import RunSpec
 from harness.running.recording import resource_use
 from harness.running.recording.resource_use import ResourceMeter, Use
@@ -202,6 +203,21 @@ def test_clusters_that_cannot_start_together_run_one_at_a_time(
     assert mentions(out, "one at a time", "address in use")
     assert [entry.refused for entry in state.runs] == [False, False, False, True], "alone, it counts"
     assert code == 254
+
+
+@pytest.mark.parametrize(("also_alone", "expected"), [(False, 0), (True, 254)])
+def test_a_command_that_times_out_counts_only_if_it_does_so_alone(call, monkeypatch, also_alone, expected):
+    def judge(spec):
+        if not is_alone() or (also_alone and spec.seed == 4):
+            raise UnknownOutcomeError("web: no response")
+        return "valid"
+
+    side_by_side(monkeypatch)
+    install(monkeypatch, judge)
+    code, out, state = run(call, CAMPAIGN + "clusters: 3\n")
+    assert mentions(out, "one at a time", "web: no response")
+    assert ["finish" in entry.why for entry in state.runs] == [False, False, False, also_alone]
+    assert code == expected
 
 
 @pytest.mark.parametrize(("clusters", "failures"), [(2, 1), (3, 1), (4, 1), (4, 3)])
