@@ -31,11 +31,29 @@ int unused(void) {
         ("    }\n", "    } else {\n        fail();\n    }\n", [6]),
         ("        write(value);\n", "", [3]),
         ("        sync();\n", "", [3]),
+        ("    return 0;\n", "", [2]),
         ("int unused(void) {\n    return 1;\n}\n", "", []),
     ],
 )
 def test_only_code_counts(name, old, new, lines):
     assert changed_lines(language_of(name), BEFORE.encode(), BEFORE.replace(old, new).encode()) == lines
+
+
+LOOP = """\
+void append(int count) {
+    for (int i = 0; i < count; i++) {
+        if (store(i)) {
+            abort();
+        }
+    }
+"""
+
+
+def test_a_deleted_block_does_not_count_as_the_error_path_before_it():
+    block = "    if (count) {\n        advance();\n    }\n"
+    rest = "".join(f"    step({number});\n" for number in range(9)) + "}\n"  # the diff aligns this part first
+    before, after = LOOP + block + rest, LOOP + rest
+    assert changed_lines(language_of("a.c"), before.encode(), after.encode()) == [2]
 
 
 GO = b"""\

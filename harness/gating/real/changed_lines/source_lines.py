@@ -36,7 +36,11 @@ SHORTEST_FUNCTION = 3
 class SourceLine(NamedTuple):
     number: int
     code: str
-    is_indented: bool
+    indentation: int
+
+    @property
+    def is_indented(self) -> bool:
+        return self.indentation > 0
 
 
 def language_of(name: str) -> Language | None:
@@ -55,7 +59,7 @@ def changed_lines(language: Language, before: bytes, after: bytes) -> list[int]:
         if added:
             found += added
         elif deleted and all(one.is_indented for one in deleted):  # so they are no whole definition
-            found += _with_effect(new[stop : stop + 1]) or _with_effect(new[:start])[-1:]
+            found += _with_effect(new[stop : stop + 1]) or _preceding(new[:start], deleted[0])
     return sorted({one.number for one in found})
 
 
@@ -85,6 +89,11 @@ def go_functions(source: bytes) -> list[range]:
     return [lines for lines in functions if len(lines) > SHORTEST_FUNCTION]
 
 
+def _preceding(earlier: list[SourceLine], deleted: SourceLine) -> list[SourceLine]:
+    """Return the last earlier statement, if any, that is not in a nested block, which may never be entered."""
+    return [one for one in _with_effect(earlier) if one.indentation <= deleted.indentation][-1:]
+
+
 def _with_effect(lines: list[SourceLine]) -> list[SourceLine]:
     return [one for one in lines if not PUNCTUATION.fullmatch(one.code)]
 
@@ -102,7 +111,12 @@ def _code(language: Language, source: bytes) -> list[SourceLine]:
             parts.append(part.replace("\n", "\n ") if kind in String else part)
     lines = enumerate("".join(parts).split("\n"), 1)
     return [
-        SourceLine(number, " ".join(line.split()), line[0].isspace())
+        SourceLine(number, " ".join(line.split()), _indentation(line))
         for number, line in lines
         if line.strip()
     ]
+
+
+def _indentation(line: str) -> int:
+    spaced = line.expandtabs()
+    return len(spaced) - len(spaced.lstrip())
