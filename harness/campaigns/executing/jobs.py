@@ -107,7 +107,7 @@ class JobError(msgspec.Struct, frozen=True):
     cut_off: bool = False
     """The run was ended early."""
     timed_out: bool = False
-    """A container or a host did not answer one of the harness's commands, such as one that injects a fault."""
+    """A container or a host did not answer one of the harness's commands in time, or lost its connection."""
 
     @property
     def may_be_crowded(self) -> bool:

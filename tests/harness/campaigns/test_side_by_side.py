@@ -189,34 +189,20 @@ def test_clusters_that_start_slowly_start_one_per_cpu_at_a_time(monkeypatch: pyt
     assert clusters.wait_s() == 60.0
 
 
-def test_clusters_that_cannot_start_together_run_one_at_a_time(
-    call: Call, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def judge(spec: RunSpec) -> Verdict:
-        if not is_alone() or spec.seed == 4:
-            raise StartError("node n0 exited: address in use")
-        return "valid"
-
-    side_by_side(monkeypatch)
-    install(monkeypatch, judge)
-    code, out, state = run(call, CAMPAIGN + "clusters: 3\n")
-    assert mentions(out, "one at a time", "address in use")
-    assert [entry.refused for entry in state.runs] == [False, False, False, True], "alone, it counts"
-    assert code == 254
-
-
 @pytest.mark.parametrize(("also_alone", "expected"), [(False, 0), (True, 254)])
-def test_a_command_that_times_out_counts_only_if_it_does_so_alone(call, monkeypatch, also_alone, expected):
+@pytest.mark.parametrize(("error", "verb"), [(StartError, "start"), (UnknownOutcomeError, "finish")])
+def test_clusters_that_fail_together_run_one_at_a_time(call, monkeypatch, error, verb, also_alone, expected):
     def judge(spec):
         if not is_alone() or (also_alone and spec.seed == 4):
-            raise UnknownOutcomeError("web: no response")
+            raise error("n0: no luck")
         return "valid"
 
     side_by_side(monkeypatch)
     install(monkeypatch, judge)
     code, out, state = run(call, CAMPAIGN + "clusters: 3\n")
-    assert mentions(out, "one at a time", "web: no response")
-    assert ["finish" in entry.why for entry in state.runs] == [False, False, False, also_alone]
+    assert mentions(out, "one at a time", "n0: no luck")
+    assert [entry.refused for entry in state.runs] == [False, False, False, also_alone], "alone, it counts"
+    assert (verb in state.runs[-1].why) == also_alone
     assert code == expected
 
 

@@ -57,7 +57,7 @@ pytestmark = pytest.mark.needs("git")
 def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
     monkeypatch.setenv(STEPS_VARIABLE, "20")
-    monkeypatch.setattr(correctness, "SHRINK_S", 300.0)  # a slow machine must write the test too
+    monkeypatch.setattr(correctness, "SHRINK_S", 300.0)  # test_shrunk.py needs a finished shrink
     project.edit(PROTOCOL.replace("node_ids[0]", "next(iter(node_ids))"))
     before = git(project.root, "status", "--porcelain")
     called = project.gate("--minutes=30")
