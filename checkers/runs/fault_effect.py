@@ -10,6 +10,8 @@ what B ``needs`` (docs/formats.md). For example, a clock fault cannot be observe
 The first three pauses of ``pause:stutter`` are short by design, so those without an effect do not count either.
 So are the jumps of ``clock:strobe``: a strobe counts as one miss if none of them had an effect, and else as none.
 The verdict is always unknown if faults were skipped because the application stayed out of service.
+
+A valid verdict has a warning if the cluster did not regain its size after the last change of members.
 """
 
 from __future__ import annotations
@@ -29,6 +31,8 @@ UNFIRED, UNHEALED = "unfired", "unhealed"
 OUTCOMES = (EFFECTIVE, MISSED, HIDDEN, UNFIRED, UNHEALED)
 UNOBSERVABLE = "unobservable"
 """counts those of the effective faults whose effect is only claimed"""
+UNRESTORED = "size-not-restored"
+"""the ``reason`` of a valid result whose last change of members was not undone"""
 _WORDS = {
     MISSED: "had no effect",
     HIDDEN: "masked by other faults",
@@ -146,8 +150,25 @@ class FaultEffect:
             reasons = [
                 f"skipped {len(skipped)} of {plural(len(found), 'planned fault')}, because {skipped[0].skipped}"
             ]
+        if not reasons and (warning := _unrestored_size(found)):
+            return Result("valid", self.name, missed, warning, coverage, reason=UNRESTORED)
         verdict: Verdict = "unknown" if reasons else "valid"
         return Result(verdict, self.name, missed, "; ".join(reasons), coverage)
+
+
+def _unrestored_size(found: Sequence[Fault]) -> str:
+    """Return a warning if the last change of members was not undone, and no permanent fault can explain that."""
+    changes = [fault for fault in found if fault.family == "membership" and fault.stop is not None]
+    if not changes or any(fault.permanent for fault in found):
+        return ""
+    last = changes[-1]
+    if not last.evidence.get("unrestored"):
+        return ""
+    attempts = listing([str(line) for line in last.evidence.get("undone", ())])
+    return (
+        f"the cluster was not seen to regain its size after {last.describe()}: {attempts}; "
+        "look at the nodes' logs, and at how the client changes members"
+    )
 
 
 def _short_misses(found: Sequence[Fault]) -> int:

@@ -14,6 +14,7 @@ from checkers.labels import label
 from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import NOT_CHECKED, Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
+from checkers.runs.fault_effect import UNRESTORED
 from checkers.runs.stats import NO_OVERLAP
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
@@ -48,14 +49,15 @@ def main_reason(results: Sequence[Result], verdict: Verdict) -> str:
 
 
 def warned(results: Sequence[Result]) -> list[Result]:
-    """Return the results that warn of an untested failover, little service or concurrency, or a slow recovery."""
+    """Return the results that warn of an untested failover, little service or concurrency, or a poor recovery."""
     return [result for result in results if result.why and result.verdict != "invalid" and _warns(result)]
 
 
 def _warns(result: Result) -> bool:
     if result.topic is Topic.RUN:  # a third-party checker's remark on the quality of the test
         return result.reason != NOT_CHECKED
-    return result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY, NO_OVERLAP)
+    reasons = (MOSTLY_DOWN, SLOW_RECOVERY, NO_OVERLAP, UNRESTORED)
+    return result.checker == "takeover" or result.reason in reasons
 
 
 def starvation(summary: Mapping[str, Any], results: Sequence[Result] = ()) -> str:

@@ -78,7 +78,9 @@ async def applied(fault: Fault, port: MembershipPort, stream: Draws) -> AsyncIte
         await _restore_size(port, stream, patience)
         raise
     undone = effect.evidence["undone"] = await _restore_size(port, stream, patience)
-    if not fault.permanent and UNFINISHED.isdisjoint(undone):
+    if not UNFINISHED.isdisjoint(undone):
+        effect.evidence["unrestored"] = True
+    elif not fault.permanent:
         effect.evidence["after"] = list(port.members)
 
 
@@ -143,6 +145,7 @@ FAMILY = Family(
     shrinking=Shrinking(pinned=_pinned),
     evidence="a node saw the membership change",
     details="Nodes are added and removed one at a time, and every attempt is recorded. Healing restores the "
-    "cluster's size, but not necessarily its original members. A fault starts only after the previous one has "
+    "cluster's size, but not necessarily its original members. A valid run warns if that failed after its last "
+    "change, unless it has a permanent fault. A fault starts only after the previous one has "
     "healed, and is skipped if its time has passed by then. The system must define membership requests.",
 )

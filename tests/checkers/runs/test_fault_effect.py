@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from checkers.runs.earlier import EVIDENCE
-from checkers.runs.fault_effect import FaultEffect
+from checkers.runs.fault_effect import UNRESTORED, FaultEffect
 from tests.checkers.histories import History, types
 from tests.text import mentions
 
@@ -303,3 +303,25 @@ def test_one_effective_fault_can_be_enough(killed: bool, any_fault: bool, verdic
         h.nemesis(family, {"fault": number, "phase": "start", "targets": ["n1"]})
         h.nemesis(family, {"fault": number, "phase": "stop", "targets": ["n1"], "evidence": {"bit": bit}})
     assert h.judge(FaultEffect(), any_fault=any_fault).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("unrestored", "has_permanent_fault", "warns"),
+    [
+        ([True], False, True),
+        ([False, True], False, True),
+        ([True, False], False, False),
+        ([True], True, False),
+    ],
+)
+def test_a_cluster_that_ends_with_another_size_gets_a_warning(unrestored, has_permanent_fault, warns):
+    h = History()
+    for number, has_failed in enumerate(unrestored):
+        h.nemesis("membership", {"fault": number, "phase": "start", "targets": ["n1"]})
+        evidence = {"bit": True, "unrestored": has_failed}
+        h.nemesis("membership", {"fault": number, "phase": "stop", "evidence": evidence})
+    if has_permanent_fault:
+        h.nemesis("kill", {"fault": 9, "phase": "start", "targets": ["n2"], "permanent": True})
+    result = h.judge(FaultEffect())
+    assert result.verdict == "valid"
+    assert (result.reason == UNRESTORED) == warns

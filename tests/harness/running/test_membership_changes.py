@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from harness.diagnosis.run_summary import warned
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.ending import quiet_period
 from harness.running.faults.membership_changes import Roster
@@ -210,3 +211,17 @@ def test_a_node_that_left_unnoticed_rejoins_before_the_last_other_member_is_remo
     assert cluster.left == {"n0"}
     assert cluster.regroup("n0")[0] == "add n0: ok"
     assert cluster.left == {"n1"}
+
+
+@pytest.mark.parametrize("can_add", [True, False])
+def test_a_valid_run_warns_if_a_removed_member_could_not_be_replaced(tmp_path, monkeypatch, can_add):
+    async def reject(*_arguments):
+        return "error 22: no room"
+
+    if not can_add:
+        monkeypatch.setattr(Roster, "_add", reject)
+    fault = Fault(start_ms=500, stop_ms=1500, family="membership", shape="remove", target="follower")
+    spec = RunSpec(system="raft", nodes=3, spares=1, time_limit=3, rate=20, faults=[fault], seed=1)
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert outcome.verdict == "valid"
+    assert any("no room" in result.why for result in warned(outcome.results)) != can_add
