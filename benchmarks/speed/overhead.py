@@ -1,6 +1,6 @@
 """Splitbrain's own CPU time for a 15-second run on a real cluster, beside that of an earlier commit.
 
-    python -m benchmarks.speed.overhead [--commit dc7ce1f3] [--runs 8] [--only REGEX] [SYSTEM...]
+    python -m benchmarks.speed.overhead [--commit REF] [--runs 8] [--only REGEX] [SYSTEM...]
 
 The systems are ``redis``, ``etcd`` and ``nats``, with three nodes each. They need root, FUSE, and their servers on
 the PATH. Each row is one campaign of four clusters at once, whose CPU time is divided by its runs. The row ``test``
@@ -34,6 +34,8 @@ MAY_FAIL = ("redis", "nats")
 """These lose writes with their default settings."""
 SECONDS = 15
 CLUSTERS = 4
+LOW_RATE = 10
+"""At a much lower rate, runs are often unknown, because no compare-and-set succeeds."""
 SAMPLE_S = 0.05
 VERDICTS = {0: "valid", 1: "invalid", 2: "unknown"}
 
@@ -50,8 +52,8 @@ class Case(NamedTuple):
 
 
 CASES = (
-    Case("partition", 1),
-    Case("power-loss", 1),
+    Case("partition", LOW_RATE),
+    Case("power-loss", LOW_RATE),
     Case("partition"),
     Case("power-loss"),
     Case("partition", is_campaign=False),
