@@ -238,9 +238,14 @@ class FailureCase:
 
     @property
     def evidence(self) -> str:
-        """A sentence that says how often each arm had the failure."""
+        """A sentence that says how often each arm had the failure.
+
+        It names a side effect, because a finding describes the run's worst anomaly, whose counts may differ.
+        """
+        signature = self.failure.sign
+        subject = f"the side effect {signature}" if signature in self.run.side_effects else "the failure"
         counts = [f"{ARM_NAMES[arm]} in {self.total.failed[arm]}" for arm in reversed(self.arms)]
-        return f"Of {count(self.total.rounds, 'repetition')}, the failure occurred with {listing(counts)}."
+        return f"Of {count(self.total.rounds, 'repetition')}, {subject} occurred with {listing(counts)}."
 
 
 class Experiment(ABC):

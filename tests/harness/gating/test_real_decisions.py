@@ -293,6 +293,17 @@ def test_a_side_effect_that_the_base_lacks_matters_if_it_recurs():
         assert attributed(bench, STALE, LOST, side_effects=[LOST]).verdict == verdict
 
 
+@pytest.mark.parametrize(("base", "counted", "is_named"), [("S", LOST, True), (".", STALE, False)])
+def test_the_counts_of_a_side_effect_name_it(base, counted, is_named):
+    def outcome(name):
+        result = failing(base=base, change="B")(name)
+        return {**result, "side_effects": [LOST]} if name == "change" else result
+
+    [finding] = attributed(bench_of(outcome), STALE, LOST, side_effects=[LOST]).findings
+    assert finding.anomalies == [counted]
+    assert (counted in finding.proof) == is_named
+
+
 def test_a_starved_run_is_excused_only_if_it_never_recurs():
     assert attributed(bench_of(failing()), is_doubtful=True).verdict == "valid"
     assert attributed(bench_of(failing()), is_doubtful=True, outlasts_slowdown=True).verdict == "unknown"
