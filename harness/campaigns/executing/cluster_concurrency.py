@@ -232,11 +232,14 @@ class SideBySide:
         self._memory_mb = free_memory_mb() if clusters is None else 0
 
         self._uses: deque[Use] = deque(maxlen=RECENT_USES)
+        self._needs: deque[Use] = deque(maxlen=RECENT_USES)
+        """These uses show what a cluster needs. A lone saturating run does not: it takes what the others leave."""
         self._measured_runs = 0
         self._available_cores: float | None = None
         """Other work left this many CPUs for the clusters during the latest run. It is None if that is unknown."""
         if use is not None:
             self._uses.append(use)
+            self._needs.append(use)
             if use.idle is not None:
                 self._available_cores = use.idle + use.load
         self._spoiled: deque[bool] = deque(maxlen=RECENT)
@@ -303,8 +306,9 @@ class SideBySide:
 
         What starved clusters use is only their share of the machine, by which any number of them would seem to fit.
         """
-        cpu_s = sum(use.cpu_s for use in self._uses)
-        running_s = sum(use.elapsed_s - use.waited_s for use in self._uses)
+        uses = self._needs or self._uses
+        cpu_s = sum(use.cpu_s for use in uses)
+        running_s = sum(use.elapsed_s - use.waited_s for use in uses)
         return cpu_s / max(DIVISOR_MIN, running_s)
 
     def displaced_s(self, use: Use) -> float:
@@ -378,6 +382,8 @@ class SideBySide:
         """Note that a cluster has ended, and return whether another one ran at the same time."""
         if use is not None and self._stated_limit is None:
             self._uses.append(use)
+            if self._saturating != {name}:
+                self._needs.append(use)
             self._measured_runs += 1
             if use.idle is not None and name not in self._beside_saturating:
                 clusters = max(1, len(self._running) + self.guests)

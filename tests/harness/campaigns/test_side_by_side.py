@@ -110,6 +110,28 @@ def test_only_other_work_makes_the_machine_count_as_busy(
     assert not clusters.is_saturated
 
 
+@pytest.mark.parametrize(
+    ("first_use", "saturating", "memory_mb", "limit"),
+    [
+        (Use(10, 3, 100), "a", 100, 12),
+        (Use(10, 3, 100), "a", 2000, 2),
+        (Use(10, 3, 100), "ab", 100, 2),
+        (Use(10, 3, 100), "", 100, 2),
+        (None, "a", 100, 1),
+    ],
+)
+def test_a_lone_saturating_run_does_not_count_as_a_need_for_cpu(
+    monkeypatch, first_use, saturating, memory_mb, limit
+):
+    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    clusters = SideBySide(None, first_use)
+    for name in "ab":
+        clusters.begin(name, is_saturating=name in saturating)
+    clusters.end("a", Use(10, 33, memory_mb))
+    assert clusters.limit == limit
+
+
 @pytest.mark.parametrize(("guests", "limit"), [(5, 6), (0, 2)])
 def test_the_gates_other_runs_are_not_taken_for_other_work(
     monkeypatch: pytest.MonkeyPatch, guests: int, limit: int
