@@ -21,7 +21,7 @@ inputs:
     default: ""
   python-version:
     description: The version of Python.
-    default: "3.13"
+    default: "3.15"
   artifact:
     description: >-
       The name of the artifact with the reports. Each job of a workflow needs its own. The default is

@@ -20,7 +20,7 @@ KERNELS = Path("checkers/kernels")
 SHARED = "checkers.kernels.shared"
 """what Cython brings for memoryviews, compiled once instead of into each kernel"""
 
-OLDEST = ("0x030b0000", "cp311")
+OLDEST = ("0x030f0000", "cp315")
 """the oldest Python that the project takes: what is compiled for its stable interface also runs on all later ones"""
 FLAGS = ["-O1", "-g0", "-w"]
 """compiles in half the time of -O3, and is as fast; warnings about generated C would only bury the progress"""

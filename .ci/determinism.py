@@ -1,6 +1,6 @@
-"""The same seeds in separate processes, with different hash seeds, on several Pythons: the same bytes.
+"""The same seeds in separate processes, with different hash seeds: the same bytes.
 
-    python .ci/determinism.py PYTHON...      each with Splitbrain's dependencies; run in the project's folder
+    python .ci/determinism.py [PYTHON...]    compares these Pythons too, each with Splitbrain's dependencies
 
 The runs hold at least 5,000 ops, leader changes and faults that took effect, else their agreement would say little.
 """
@@ -82,7 +82,7 @@ def main() -> None:
                 )
             elif wanted[name] != found:
                 sys.exit(f"{name}: {python}, PYTHONHASHSEED={hash_seed}: differs: {' '.join(found)}")
-    print(f"identical on {len(pythons)} Pythons x {len(HASH_SEEDS)} hash seeds: {len(RUNS)} runs")
+    print(f"{len(RUNS)} runs were identical in {len(runs) // len(RUNS)} processes each")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-# What continuous integration does to a Debian machine before it tests: programs, a container engine, Pythons.
+# What continuous integration does to a Debian machine before it tests: programs, a container engine, Python.
 # For .ci/run and .ci/nightly, which source it. They run as root, without standard input, and end what they start.
 #
 # Nothing may be skipped there but tests marked `external`.
@@ -62,29 +62,11 @@ compose() {
   newer docker-compose trixie /usr/libexec/docker/cli-plugins/docker-compose
 }
 
-# Pythons at hand that numpy has wheels for: version -> path; the oldest runs the tests
-usable() { "$1" -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 14))' 2>/dev/null; }
-declare -A found=()
-pythons() {
-  for candidate in python3.11 python3.12 python3.13 "$HOME"/.pyenv/versions/3.1[123].*/bin/python3 /usr/bin/python3; do
-    path=$(command -v "$candidate" || true)
-    if [ -n "$path" ] && usable "$path"; then
-      version=$("$path" -c 'import platform; print(platform.python_version())')
-      found[$version]=${found[$version]:-$path}
-    fi
-  done
-  [ "${#found[@]}" -gt 0 ] || { echo "no Python of 3.11 to 3.13 found"; exit 1; }
-  oldest=$(printf '%s\n' "${!found[@]}" | sort -V | head -1)
-  newest=$(printf '%s\n' "${!found[@]}" | sort -V | tail -1)
-}
-
-# environment VERSION [STAGE]: the path of a Python with this folder and all that the lock names, or only the Makefile's
-# STAGE. It is made once. `make setup` compiles the kernels for all of them.
-environment() {
-  if [ "$1" = "$oldest" ]; then
-    echo "$PWD/.venv/bin/python"
-    return
-  fi
-  make --silent PYTHON="${found[$1]}" VENV="$scratch/$1" "${2:-tools}" >&2 || return
-  echo "$scratch/$1/bin/python"
+# Sets `interpreter` to the Python that .python-version names. Its links are resolved, because tests run it as other
+# users, who cannot reach those of a version manager in root's home.
+find_python() {
+  local name
+  name=python$(<.python-version)
+  interpreter=$("$name" -c 'import os, sys; print(os.path.realpath(sys.executable))') \
+    || { echo "expected $name on the PATH"; exit 1; }
 }

@@ -24,10 +24,13 @@ locked() {
   awk -F== -v names=" $1 " '/^[^ ]/ { wanted = index(names, " " $1 " ") } wanted' requirements.lock
 }
 
-$python -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
-  || fail "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"
+is_recent() { "$@" -c 'import sys; sys.exit(sys.version_info < (3, 15))'; }
+
 is_new=false
-if [ ! -x "$venv/bin/python" ]; then
+if [ -x "$venv/bin/python" ]; then
+  is_recent "$venv/bin/python" || fail "splitbrain needs Python 3.15 or later, but $venv has an older one: make clean"
+else
+  is_recent $python || fail "splitbrain needs Python 3.15 or later: make PYTHON=python3.15"
   { $python -c 'import ensurepip' 2>/dev/null && $python -m venv --without-pip "$venv"; } \
     || fail "cannot create a virtual environment: install your system's python3-venv"
   is_new=true

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -17,7 +17,6 @@ from splitbrain_io.user_files import load_yaml, read_text
 
 __all__ = ["decode", "in_words", "load_yaml", "read_text"]
 
-T = TypeVar("T")
 
 # type names in msgspec's error messages -> the wording shown to users
 WORDS = {
@@ -49,7 +48,7 @@ _MISSING = re.compile(r"Object missing required field `(?P<field>.*)`", re.DOTAL
 _ENUM = re.compile(r"Invalid enum value (?P<value>.*)", re.DOTALL)
 
 
-def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterable[str]]) -> T:
+def decode[T](data: Any, kind: type[T], source: str, fields: Callable[[str], Iterable[str]]) -> T:
     """Convert ``data`` to the type ``kind``. Raises UsageError as ``source: key path: what was expected``.
 
     ``fields(path)`` returns the valid keys or values at a key path such as ``gate`` or ``runs[0].seeds``; they

@@ -191,7 +191,7 @@ def _arguments(item: pytest.Item, test: RunningTest, file: str) -> list[str]:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any]:
     global current  # noqa: PLW0603
     outer, current = current, _running(item)
     current.arguments = _arguments(item, current, str(item.path))
@@ -201,7 +201,7 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
     outcome = yield
     test = item.stash.get(_TEST, None)
     if test is None or not (test.used or _seed_of(item) is not None):

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import os
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def sized(small: T, large: T) -> T:
+def sized[T](small: T, large: T) -> T:
     return large if os.environ.get("SPLITBRAIN_LARGE_SAMPLES") == "1" else small
 
 

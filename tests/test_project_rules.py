@@ -21,6 +21,7 @@ from harness.campaigns.criteria.pass_criteria import Gate
 from harness.campaigns.defining.campaign import Campaign, Group, Limits
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
+from harness.live.remote import packages as shipped
 from harness.planning.run_options import OPTIONS
 from harness.planning.spec import RunSpec
 from harness.planning.traits import TRAITS
@@ -498,6 +499,11 @@ def test_the_lock_has_all_that_is_asked_for() -> None:
 
 def test_no_host_is_named_in_the_lock() -> None:
     assert not re.search(r"https?:|--index|--find-links|file:", (ROOT / "requirements.lock").read_text())
+
+
+def test_the_code_for_containers_and_hosts_has_the_syntax_of_their_python():
+    for path in shipped.sources().values():
+        ast.parse(path.read_bytes(), path, feature_version=(3, 11))
 
 
 def test_versions_agree() -> None:

@@ -11,22 +11,18 @@ concurrency:
   cancel-in-progress: true
 jobs:
   check:
-    name: make ${{ matrix.target }} (Python ${{ matrix.python }})
+    name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {target: lint, python: "3.11"}
-          - {target: docs, python: "3.13"}
-          - {target: test, python: "3.11"}
-          - {target: test, python: "3.13"}
+        target: [lint, docs, test]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: requirements.lock
       - run: make ${{ matrix.target }}

@@ -17,7 +17,7 @@ jobs:
           fetch-depth: 0  # the gate needs the base commit
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: requirements.lock
       - run: make gate BASE="origin/$GITHUB_BASE_REF" FLAGS="--junit junit.xml --summary summary.md"

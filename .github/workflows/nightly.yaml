@@ -1,4 +1,4 @@
-# The steps of .ci/nightly that need neither a quiet machine nor several Pythons.
+# The steps of .ci/nightly that need no quiet machine.
 # Longer hunts and the guest have their own workflows, and the hunts of published bugs have none.
 # A step takes the sample of the day, unless the workflow is started by hand with `all`.
 name: nightly
@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [large-samples, no-compiler, old-pytest, demo-can-fail, day, hunts, upgrades, search, planted-bugs, controls]
+        step: [large-samples, no-compiler, old-mcp, old-pytest, demo-can-fail, day, hunts, upgrades, search, planted-bugs, controls]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -33,9 +33,8 @@ jobs:
       # The script needs root on Debian, and starts a container engine of its own.
       - run: |
           docker run --rm --init --privileged --volume /var/lib/docker --volume "$RUNNER_TEMP/bin:/usr/local/sbin" \
-            --volume "$PWD:/src" --workdir /src --env NIGHTLY_ALL=${{ inputs.all && '1' || '0' }} debian:12 sh -ec '
-            apt-get update -qq
-            apt-get install -y -qq build-essential ca-certificates git python3-dev
+            --volume "$PWD:/src" --workdir /src --env NIGHTLY_ALL=${{ inputs.all && '1' || '0' }} \
+            "python:$(cat .python-version)-bookworm" sh -ec '
             git config --system safe.directory "*"
             .ci/nightly ${{ matrix.step }}'
       - run: sudo chown -R "$USER" .

@@ -159,7 +159,7 @@ def theirs(peer: str, paths: list[Path], timeout: float) -> dict[str, Any]:
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False)
             answer = json.loads(done.stdout.strip().splitlines()[-1])
-        except (subprocess.TimeoutExpired, IndexError, json.JSONDecodeError):
+        except subprocess.TimeoutExpired, IndexError, json.JSONDecodeError:
             answer = {"valid": "unknown", "check_s": time.perf_counter() - start}
         total["valid"].append(answer["valid"])
         total["check_s"] += answer["check_s"]

@@ -57,6 +57,6 @@ def is_signed(key: str, text: str, signature: str) -> bool:
         raise NoCryptographyError("verifying signatures requires the cryptography package") from e
     try:
         Ed25519PublicKey.from_public_bytes(bytes.fromhex(key)).verify(bytes.fromhex(signature), text.encode())
-    except (ValueError, InvalidSignature):
+    except ValueError, InvalidSignature:
         return False
     return True

@@ -214,9 +214,9 @@ def _structure(text: str) -> Any:
     """Parse a list or map written in JSON or Python, and return any other text unchanged."""
     try:
         return msgspec.json.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         pass
     try:  # Python's csv module writes the repr of a list
         return msgspec.json.decode(msgspec.json.encode(ast.literal_eval(text)))
-    except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError):
+    except ValueError, TypeError, SyntaxError, RecursionError, MemoryError:
         return text

@@ -51,7 +51,7 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
             line += text.count("\n", begin, at)
     except JSONDecodeError as e:
         raise MalformedHistoryError(f"{path}:{e.lineno}:{e.colno}: invalid JSON: {e.msg}") from e
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         fail_at(path, line, "the input is not UTF-8, is nested too deeply, or has a number that is too long")
     if text.lstrip()[:1] == "[" and text.rstrip()[-1:] != "]":
         fail_at(path, line, "the file ends before the ']' that closes the list of ops")

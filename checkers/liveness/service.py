@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Iterable
 from enum import Enum, auto
 from functools import cached_property
 from itertools import accumulate, pairwise
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -22,7 +22,6 @@ from splitbrain_io.client_errors import REJECTED_FIRST, REJECTED_LAST  # noqa: F
 if TYPE_CHECKING:
     from checkers.liveness.excuses import Excuse
 
-T = TypeVar("T")
 CONFLICTS = ANSWERS | {CONFLICT}
 """error codes that count as service: those of a missing key, a failed precondition or a transaction's conflict"""
 
@@ -152,7 +151,7 @@ class Gaps:
                     self._long.append(streak)
 
 
-def until_served(requests: Iterable[T], completion: Callable[[T], Op]) -> tuple[list[T], int | None]:
+def until_served[T](requests: Iterable[T], completion: Callable[[T], Op]) -> tuple[list[T], int | None]:
     """Follow one gap in either direction, reading no further. Return its failures, and the time of its edge."""
     failed: list[T] = []
     for request in requests:

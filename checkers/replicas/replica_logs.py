@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from checkers.history import MalformedHistoryError
 from checkers.record import TraceEvent
@@ -21,8 +21,6 @@ FORGET_EVERY = 256
 """how many steps pass before the checker looks again for entries to forget"""
 PASSED_MAX = 20_000
 """how many indexes that all replicas have passed can still be compared with a replay"""
-
-T = TypeVar("T")
 
 
 def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
@@ -138,7 +136,7 @@ class Positions:
         return True
 
 
-class Passed(Generic[T]):
+class Passed[T]:
     """What was reported at the latest indexes that all replicas have passed. A restarted node reports them again."""
 
     def __init__(self) -> None:

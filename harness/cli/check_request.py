@@ -40,7 +40,7 @@ def parse(arguments: Sequence[str]) -> Request | None:
             name, kind = VALUED[flag]
             try:
                 given = kind(value if equals else next(words))
-            except (StopIteration, ValueError):
+            except StopIteration, ValueError:
                 return None
             fields[name] = [*fields.get(name, ()), given] if name == "option" else given
         elif "history" in fields or (word.startswith("-") and word != "-"):

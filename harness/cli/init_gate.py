@@ -30,7 +30,7 @@ jobs:
           submodules: recursive
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
 {steps}\
       - run: |
           # Compare with the commit into which GitHub has merged the pull request.

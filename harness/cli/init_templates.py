@@ -162,7 +162,7 @@ jobs:
           submodules: recursive
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
           cache: pip
           cache-dependency-path: .github/workflows/splitbrain.yaml
       - run: pip install "$SPLITBRAIN"

@@ -192,5 +192,5 @@ def trace_words(event: TraceEvent) -> str:
         if event.kind == "heard":
             return _describe_statement(event)
         return formatter(event.data) if formatter else _reported(event)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return _reported(event)

@@ -47,7 +47,7 @@ def compact(value: Any) -> str:
     """Return the value as JSON on one line, or as Python's repr if JSON cannot express it."""
     try:
         return msgspec.json.encode(value).decode()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return repr(value)
 
 

@@ -766,7 +766,7 @@ class LiveCluster(LiveRuntime):
         try:
             reply = await self._control(member, body, READING_S)
             return msgspec.convert(reply, Reading)
-        except (CallTimeoutError, msgspec.ValidationError):
+        except CallTimeoutError, msgspec.ValidationError:
             return None
 
     async def set_disk(self, node: str, trouble: DiskTrouble) -> None:

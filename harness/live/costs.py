@@ -84,7 +84,7 @@ def _cpu_ns(pid: int) -> int:
     try:
         own_ns = time.clock_gettime_ns((~pid << 3) | 2)  # its CPU clock; /proc counts only in ticks
         times = psutil.Process(pid).cpu_times()
-    except (OSError, psutil.Error):
+    except OSError, psutil.Error:
         return 0
     return own_ns + int((times.children_user + times.children_system) * SECOND)
 

@@ -47,7 +47,7 @@ def _problem(directory: Path) -> str:
 def _is_clone(directory: Path) -> bool:
     try:
         project = tomllib.loads((directory / "pyproject.toml").read_text("utf-8")).get("project")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return isinstance(project, dict) and project.get("name") == "splitbrain" and is_splitbrain(directory)
 

@@ -131,7 +131,7 @@ def _is_plain(function: Any, parameters: list[str]) -> bool:
     lazy = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
     try:
         inspect.signature(function).bind(*parameters)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return not any(test(function) for test in lazy)
 

@@ -127,7 +127,7 @@ def can_schedule(planned: Plan, fault: str) -> bool:
     spec = msgspec.structs.replace(planned.spec, nemesis=[fault])
     try:
         _planned_faults(msgspec.structs.replace(planned, spec=spec), Streams(spec.seed), swarm=0)
-    except (UsageError, ValueError):
+    except UsageError, ValueError:
         return False
     return True
 

@@ -7,7 +7,7 @@ import re
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar, get_args
+from typing import Annotated, Any, Literal, NamedTuple, get_args
 
 import msgspec
 from msgspec import Meta
@@ -15,8 +15,6 @@ from msgspec import Meta
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.systems.compose.project import is_compose
-
-T = TypeVar("T")
 
 SECONDS_MAX = 3600
 REQUESTS_MAX = 10_000
@@ -118,7 +116,7 @@ PATTERN = Kind("a regular expression", Annotated[str, Meta(min_length=1)], _is_p
 
 
 @dataclass(frozen=True)
-class Option(Generic[T]):
+class Option[T]:
     """An entry of a run's ``options``. A ``default`` of None is decided by the code that reads the option."""
 
     name: str

@@ -142,7 +142,7 @@ class UnusualData:
         reply = await (ask(body) if self._translate is None else self._translate(ask, read, body))
         try:
             return {name: self._received(name, value) for name, value in reply.items()}
-        except (TypeError, ValueError, AttributeError):  # the workload's client reports a malformed reply
+        except TypeError, ValueError, AttributeError:  # the workload's client reports a malformed reply
             return reply
 
     def _sent(self, field: str, data: Any) -> Any:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter
-from typing import TypeVar
 
 import msgspec
 
@@ -25,8 +24,6 @@ NEAREST_LINES, NOTABLE_LINES, TRACES_MAX = 800, 300, 20
 TEXT_MAX = 300
 BOOKKEEPING = frozenset({"usage", "synced", "invariants", "compatibility"})
 """kinds of trace events that are written for checkers, and tell a reader nothing"""
-
-Item = TypeVar("Item")
 
 
 class Entry(msgspec.Struct, omit_defaults=True):
@@ -91,7 +88,7 @@ def _steps(case: Case, moments: Sequence[int]) -> tuple[list[list[Entry]], bool]
     return [list(map(_of_event, stretch)) for stretch in traced], is_whole
 
 
-def _near(
+def _near[Item](
     items: Iterable[Item], moments: Sequence[int], time_of: Callable[[Item], int]
 ) -> tuple[list[list[Item]], bool]:
     """Return the stretches of ``items`` around ``moments``, and whether they have all items. Reads no further."""

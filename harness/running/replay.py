@@ -126,7 +126,7 @@ def recorded_verdict(folder: Path) -> Verdict | None:
     try:
         data: Any = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
         found: Verdict = msgspec.convert(data["verdict"], Verdict)
-    except (OSError, msgspec.MsgspecError, KeyError, TypeError):
+    except OSError, msgspec.MsgspecError, KeyError, TypeError:
         return None
     return found
 
@@ -310,6 +310,6 @@ def _shown(line: bytes) -> str:
 def _field(line: bytes, name: str) -> int | None:
     try:
         value: Any = msgspec.json.decode(line).get(name)
-    except (msgspec.MsgspecError, AttributeError):
+    except msgspec.MsgspecError, AttributeError:
         return None
     return value if isinstance(value, int) else None

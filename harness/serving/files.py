@@ -29,7 +29,7 @@ def inside(root: Path, name: str) -> Path | None:
     """Resolve ``name`` relative to the store ``root``. Return None if it does not exist or lies outside the store."""
     try:
         path = (root / name.lstrip("/")).resolve(strict=True)
-    except (OSError, ValueError, RuntimeError):
+    except OSError, ValueError, RuntimeError:
         # missing file, NUL byte in the name, or symlink loop
         return None
     return path if path.is_relative_to(root.resolve()) else None

@@ -131,7 +131,7 @@ def _fields(path: Path) -> dict[str, Any]:
             text[match.start() : end] for match, end in zip(starts, ends, strict=False) if match[1] in _WANTED
         )
         found = strict_yaml.load("".join(parts))
-    except (OSError, UnicodeDecodeError, yaml.YAMLError):
+    except OSError, UnicodeDecodeError, yaml.YAMLError:
         return {}
     return found if isinstance(found, dict) else {}
 

@@ -138,7 +138,7 @@ class Handler(BaseHTTPRequestHandler):
         try:
             query = msgspec.convert({**values, "days": int(values.get("days") or 0)}, Query)
             first = max(0, int(values.get("from", 0)))
-        except (ValueError, msgspec.ValidationError):
+        except ValueError, msgspec.ValidationError:
             self._refuse(HTTPStatus.BAD_REQUEST, "The query parameters 'days' and 'from' must be integers.")
             return
         view = self._catalogue.view()

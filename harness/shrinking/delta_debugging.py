@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import combinations
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -26,7 +26,6 @@ from nemeses.types import step
 from nemeses.types.kill import NEVER_STARTS
 from workloads.invocation import Invocation
 
-T = TypeVar("T")
 Find = Callable[[Iterable[RunSpec]], RunSpec | None]
 """returns the first of the given runs that fails in the same way as the run that is shrunk"""
 
@@ -42,7 +41,7 @@ ELECTION_MS = 300
 """a cluster needs this long to elect its first leader"""
 
 
-def minimize(items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], list[T] | None]) -> list[T]:
+def minimize[T](items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], list[T] | None]) -> list[T]:
     """Return a sublist of ``items`` that still fails, and from which no single item can be removed.
 
     ``first_failing`` takes candidate sublists and returns the first that fails, or None. The full list is assumed to

@@ -110,7 +110,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
                 node_data.delete(scratch)  # the original run has its own
                 shutil.copytree(scratch, kept)
             return found
-    except (UsageError, HarnessError):
+    except UsageError, HarnessError:
         return None
 
 

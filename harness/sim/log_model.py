@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from typing import Generic, TypeVar
 
 from nodes.kernel import Compaction
 
-R = TypeVar("R")
 
-
-class LogModel(Generic[R]):
+class LogModel[R]:
     """A log without files. The simulator checks each recovery against one, and ``Stepper`` recovers from one."""
 
     def __init__(self) -> None:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
 
-N = TypeVar("N", bound=SimNode)
 
-
-class ManualNodes(Generic[N]):
+class ManualNodes[N: SimNode]:
     """Nodes on which nothing happens by itself.
 
     ``on_send`` gets each message in place of its link. ``on_sync`` gets a node's name and the function that

@@ -109,7 +109,7 @@ class MixedVersions:
         previous, known = self._logs[node]
         try:
             found = Wal(self._nodes[node]._storage.files.copy(), UNTYPED, WAL).recover()  # noqa: SLF001
-        except (WalCorruptError, OSError):
+        except WalCorruptError, OSError:
             return  # the node will not start either
         writers = {data: known.get(data, previous) for data in map(encode, found)}
         self._logs[node] = reader, writers

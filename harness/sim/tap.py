@@ -122,7 +122,7 @@ def _plain(value: Any) -> dict[str, Any]:
         value = msgspec.structs.asdict(value)
     try:
         plain = msgspec.json.decode(msgspec.json.encode(value, enc_hook=repr))
-    except (TypeError, ValueError, OverflowError, RecursionError):
+    except TypeError, ValueError, OverflowError, RecursionError:
         plain = (
             {k: repr(v) for k, v in value.items() if type(k) is str} if type(value) is dict else repr(value)
         )

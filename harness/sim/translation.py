@@ -86,7 +86,7 @@ def _places(cls: type) -> dict[str | int, types.Field] | None:
         return None
     try:
         info: Any = types.type_info(cls)
-    except (TypeError, NameError):  # a class inside an ``Any`` need not be decodable
+    except TypeError, NameError:  # a class inside an ``Any`` need not be decodable
         return None
     if is_tuple or getattr(info, "array_like", False):
         return dict(enumerate(info.fields, getattr(info, "tag", None) is not None))

@@ -174,7 +174,7 @@ def _yaml(path: Path, notes: list[str]) -> Any:
         return strict_yaml.load(path.read_text("utf-8"))
     except FileNotFoundError:
         notes.append(f"{path.name} is missing.")
-    except (yaml.YAMLError, UnicodeDecodeError):
+    except yaml.YAMLError, UnicodeDecodeError:
         notes.append(f"{path.name} is corrupt.")
     return None
 

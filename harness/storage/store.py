@@ -70,7 +70,7 @@ def cached_sha256(path: str) -> str:
     try:
         at = Path(path).stat()
         return _sha256_of_state(path, (at.st_dev, at.st_ino, at.st_size, at.st_mtime_ns, at.st_ctime_ns))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

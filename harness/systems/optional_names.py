@@ -88,7 +88,7 @@ def is_placeholder(value: Any) -> bool:
 def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
     try:
         return list(inspect.signature(function).parameters.values())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
 
 
@@ -100,7 +100,7 @@ def _hook(hook: str, release: int) -> Form:
             return False
         try:
             inspect.signature(value).bind(*names, **dict.fromkeys(hook_keywords(hook, value)))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return False
         return True
 

@@ -237,7 +237,7 @@ class Redis(Adapter):
             replicaof="" if place.first else f"replicaof {first} {PORT}",
             appendfsync=place.config.get("appendfsync", APPENDFSYNC[0]),
         )
-        sentinel = SENTINEL_CONF.format(
+        sentinel_conf = SENTINEL_CONF.format(
             **common,
             port=SENTINEL_PORT,
             server_port=PORT,
@@ -248,7 +248,7 @@ class Redis(Adapter):
             failover_ms=place.config.get("failover_ms", 3000),
         )
         return together(
-            ["redis-server", write_config(place, "sentinel.conf", sentinel, once=True), "--sentinel"],
+            ["redis-server", write_config(place, "sentinel.conf", sentinel_conf, once=True), "--sentinel"],
             ["redis-server", write_config(place, "server.conf", server, once=True)],
         )
 

@@ -77,7 +77,7 @@ def test_a_moved_fleet_goes_on_and_a_deleted_one_acknowledges_nothing(at, tmp_pa
 def serves(fleet):
     try:
         return fleet.get("k")
-    except (Refused, Unknown):
+    except Refused, Unknown:
         return None
 
 

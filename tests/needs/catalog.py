@@ -51,7 +51,7 @@ def _docker() -> str:
     try:
         with closing(docker.from_env()) as client:
             built = client.images.list(BASE)
-    except (docker.errors.DockerException, OSError):
+    except docker.errors.DockerException, OSError:
         return "no Docker engine responds"
     if built:
         return ""

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from nemeses.family import one_by_one
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 
-T = TypeVar("T")
 ALL = frozenset(
     {
         "partition",
@@ -226,7 +225,7 @@ class FakePort:
         )
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never waits, and return its result."""
     try:
         coroutine.send(None)

@@ -86,7 +86,7 @@ def mutated_message(draw, message, messages):
         for _ in range(1 + draw.below(2)):
             plain = mutated(draw, plain)
         return wire.decode(wire.encode(plain), type=messages)
-    except (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError):
+    except msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError:
         return None
 
 

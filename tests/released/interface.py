@@ -63,7 +63,7 @@ def signature(function: Any) -> inspect.Signature | None:
         return None
     try:
         return inspect.signature(function)
-    except (TypeError, ValueError):  # some compiled functions have none
+    except TypeError, ValueError:  # some compiled functions have none
         return None
 
 
@@ -143,7 +143,7 @@ def find(reference: str) -> Any:
     """Return what a user's import would get; None if it would fail."""
     try:
         return resolve_name(reference)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return None
 
 

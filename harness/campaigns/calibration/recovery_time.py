@@ -135,7 +135,7 @@ def measure(subject: Subject, until: float = math.inf) -> Recovery:
                     planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
                 finally:
                     trial.found.logs = last_logs(Path(scratch))
-    except (UsageError, HarnessError):
+    except UsageError, HarnessError:
         pass  # if the system does not even start, the campaign's own runs report that
     return Recovery() if trial is None else trial.found
 
@@ -231,7 +231,7 @@ def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
     with run_scratch() as scratch:
         try:
             results = execute(spec, Path(scratch), report=False).results
-        except (UsageError, HarnessError):
+        except UsageError, HarnessError:
             return None, None  # if the system does not even start, the campaign's own runs report that
     if merge(results) != "invalid":
         return _longest_gap_s(results), None

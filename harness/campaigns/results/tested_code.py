@@ -60,7 +60,7 @@ class CodeRecord:
         """Load the record of the finished ``runs``. Raises UsageError if their code has changed since."""
         try:
             self._items = set(msgspec.convert(json.loads(self._path.read_bytes()), _Stored).items)
-        except (OSError, ValueError):  # releases before 0.8.0 have only what each run declares
+        except OSError, ValueError:  # releases before 0.8.0 have only what each run declares
             files = (pair for run in runs for pair in _declared(_description(run)).items())
             self._items = {Item("file", *pair) for pair in files if not Path(pair[0]).is_absolute()}
         for item in sorted(self._items):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from checkers.record import TraceEvent
 from checkers.requests import plain_name
@@ -19,8 +19,6 @@ from nodes.kernel import TEMPORARILY_UNAVAILABLE
 CITED_MAX = 6
 VIOLATIONS = ("invariant", "panic")
 """the kinds of trace events that are wrong by themselves, if an anomaly cites them"""
-
-Item = TypeVar("Item")
 
 
 class Anchor(NamedTuple):
@@ -68,7 +66,7 @@ def _step_of(graph: Graph, event: TraceEvent) -> Vertex | None:
     return exact or graph.latest(event.node, event.time)
 
 
-def _ends(items: Sequence[Item]) -> list[Item]:
+def _ends[Item](items: Sequence[Item]) -> list[Item]:
     """Return the first and the last few of many items."""
     half = CITED_MAX // 2
     return [*items[:half], *items[half:][-half:]]

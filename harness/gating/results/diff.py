@@ -127,7 +127,7 @@ def _read_lines(file: Path | None) -> list[str] | None:
         if is_binary or PRIVATE_KEY.search(content.decode()):
             return None
         return [line.decode() for line in content.splitlines()]
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return None
 
 

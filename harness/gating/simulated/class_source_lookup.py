@@ -75,5 +75,5 @@ def _nodes(module: str) -> Iterator[ast.AST]:
     """Yield the syntax nodes of a loaded module; none if it has no readable source."""
     try:
         return ast.walk(ast.parse(Path(_file(module)).read_bytes()))
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return iter(())

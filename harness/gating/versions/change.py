@@ -245,7 +245,7 @@ def _parse_imports_and_constants(file: Path, _modified_ns: int) -> list[ast.AST]
     """Parse a module. The time of its last modification is an argument only so that an edit misses the cache."""
     try:
         nodes = ast.walk(ast.parse(file.read_bytes()))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []
     return [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom | ast.Constant)]
 

@@ -94,5 +94,5 @@ def _of_context() -> tuple[str | None, Certificates | None]:
 def _in_use(config: Path) -> str:
     try:
         return msgspec.json.decode(config.read_bytes(), type=_Config).currentContext
-    except (OSError, msgspec.MsgspecError):
+    except OSError, msgspec.MsgspecError:
         return ""

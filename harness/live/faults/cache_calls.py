@@ -39,7 +39,7 @@ class FileTrace(NamedTuple):
             if _runs_own_program(tid):
                 self.start.is_traced = False
             return
-        except (OSError, OverflowError):  # the call has bad arguments, or the thread has died
+        except OSError, OverflowError:  # the call has bad arguments, or the thread has died
             return
         if intercept.file_calls_of(os.uname().machine)[number][0].startswith("exec"):
             self.start.paths.add(path)

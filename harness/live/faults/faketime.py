@@ -91,7 +91,7 @@ def is_bypassed_by(binary: str) -> bool:
     try:
         path = Path(shutil.which(binary) or binary).absolute()
         why, _ = _inspected(binary, path, path.stat().st_mtime_ns)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return bool(why)
 

@@ -183,7 +183,7 @@ async def run_on(remotes: Mapping[str, Remote], gone: Container[str], node: str,
     """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
     try:
         return (await asyncio.to_thread(checked, remotes[node], script, repeatable=True)).text
-    except (RemoteError, KeyError):
+    except RemoteError, KeyError:
         for _ in range(ENDING_POLLS):
             if node in gone:
                 return ""

@@ -386,7 +386,7 @@ class Namer:
         call = self._calls[number][0]
         try:
             old, new = (_path_for_others(tid, arguments, *positions) for positions in RENAMES[call])
-        except (OSError, OverflowError):
+        except OSError, OverflowError:
             return None
         if not all(self._file(os.path.realpath(os.path.dirname(path))) for path in (old, new)):
             return None
@@ -542,7 +542,7 @@ class Supervisor:
             if self._log:
                 self._trace(self._log, tid, number, arguments)
             point = "" if self._is_resting else self._namer.point(tid, number, arguments)
-        except (OSError, OverflowError, struct.error):  # the call has bad arguments, or the thread has died
+        except OSError, OverflowError, struct.error:  # the call has bad arguments, or the thread has died
             point = ""
         if point.startswith("rename "):
             self._renames[ident] = tid, number, arguments

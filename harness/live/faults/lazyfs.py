@@ -230,7 +230,7 @@ class Lossy:
         try:
             async with asyncio.timeout(PATIENCE_S):
                 line = (await self._streams[0].readline()).decode().strip()
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             line = ""
         said, _, rest = line.partition(" ")
         if said != word:

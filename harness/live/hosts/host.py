@@ -358,7 +358,7 @@ class Machine:
             self.station.get(packed, Path(file.name))
             try:
                 with tarfile.open(file.name) as tar:
-                    _unpack(tar, folder)
+                    tar.extractall(folder, filter="data")
             except (OSError, tarfile.TarError) as e:
                 raise RemoteError(
                     f"{self.name}: cannot unpack the files downloaded from this host: {e}"
@@ -376,14 +376,3 @@ class Machine:
         any.
         """
         self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
-
-
-def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
-    """Extract ``tar`` safely. Without the ``data`` filter (before 3.11.4), skip links, special and outside files."""
-    if hasattr(tarfile, "data_filter"):
-        tar.extractall(folder, filter="data")
-        return
-    for member in tar.getmembers():
-        place = (folder / member.name).resolve()
-        if (member.isfile() or member.isdir()) and place.is_relative_to(folder.resolve()):
-            tar.extract(member, folder)

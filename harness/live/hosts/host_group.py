@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -39,8 +38,6 @@ from nemeses.types.upgrade import NEW
 from splitbrain_io.console import say_error
 
 LOOK_S = 1.0
-
-T = TypeVar("T")
 
 
 class Found(msgspec.Struct, frozen=True):
@@ -265,7 +262,7 @@ async def clustered(
         await asyncio.to_thread(fleet.close)
 
 
-def everywhere(machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:
+def everywhere[T](machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:
     """Run ``act`` on all hosts in parallel and return the results. If one fails, wait for the rest, then raise."""
     with ThreadPoolExecutor(max(len(machines), 1)) as pool:
         return [f.result() for f in [pool.submit(act, machine) for machine in machines]]

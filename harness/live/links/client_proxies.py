@@ -135,7 +135,7 @@ class ClientProxies:
                 await requests.read(CHUNK)  # only a client that sends something learns of the loss
                 await self._outlast_silence(node)
                 raise ConnectionResetError
-        except (OSError, EOFError, asyncio.CancelledError):  # asyncio would log a cancelled handler
+        except OSError, EOFError, asyncio.CancelledError:  # asyncio would log a cancelled handler
             for writer in writers:
                 _reset(writer)
         finally:
@@ -149,7 +149,7 @@ class ClientProxies:
             await self._outlast_silence(node)
             try:
                 streams = await self._dial(node, port)
-            except (OSError, EOFError):
+            except OSError, EOFError:
                 if node not in self._silences:
                     raise
             else:

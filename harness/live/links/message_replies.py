@@ -72,5 +72,5 @@ def _body(line: bytes) -> dict[str, Any]:
     """Return a message's body; an empty one if it is no JSON object."""
     try:
         return _decode(line).body
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return {}

@@ -84,7 +84,7 @@ class RecordedNetwork(Network):
         for time, kind, src, dst, line, fate, sent in self._kept:
             try:
                 body = decode(line).body
-            except (ValueError, RecursionError, msgspec.MsgspecError):
+            except ValueError, RecursionError, msgspec.MsgspecError:
                 body = {"type": "unreadable", "line": line[:200].decode(errors="replace")}
             type_ = str(body.pop("type", ""))
             yield Activity(

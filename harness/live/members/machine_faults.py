@@ -136,7 +136,7 @@ class Machine:
         try:
             reply = await self._ask({"type": "splitbrain_disk", **(change or {})})
             self._reading = msgspec.convert(reply, DiskReading)
-        except (CallTimeoutError, msgspec.ValidationError):
+        except CallTimeoutError, msgspec.ValidationError:
             return  # the node is dead, paused or too busy
 
     async def syncs(self) -> int | None:

@@ -105,7 +105,7 @@ class Router:
     def on_line(self, node: str, data: bytes) -> None:
         try:
             envelope = _envelope(data)
-        except (msgspec.MsgspecError, UnicodeDecodeError):
+        except msgspec.MsgspecError, UnicodeDecodeError:
             self._on_garbage(node, data)
             return
         member = self._members[node]
@@ -120,7 +120,7 @@ class Router:
             return
         try:
             body = _body(envelope.body)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+        except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
             self._on_garbage(node, data)
             return
         service = self._services.get(dest)

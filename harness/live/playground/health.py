@@ -41,7 +41,7 @@ def fetch_health(host: str, port: int) -> Health | None:
     try:
         page.request("GET", "/healthz")
         return health_of(page.getresponse().read())
-    except (OSError, http.client.HTTPException, msgspec.MsgspecError):
+    except OSError, http.client.HTTPException, msgspec.MsgspecError:
         return None
     finally:
         page.close()

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -33,7 +33,6 @@ from splitbrain_loader.names import ROOT
 if TYPE_CHECKING:
     from harness.live.containers.engine import Engine
 
-T = TypeVar("T")
 
 PROCESS = "supervisor.json"
 ANSWER_S, CLEAN_UP_S, POLL_S = 180.0, 30.0, 0.05
@@ -231,7 +230,7 @@ def in_containers(host: Engine, name: str) -> Supervised | None:
     return found[0] if found else None
 
 
-def refreshed(look: Callable[[], T], seconds: float | None) -> Iterator[T]:
+def refreshed[T](look: Callable[[], T], seconds: float | None) -> Iterator[T]:
     """Yield a cluster's status again and again, until it is removed or ``seconds`` have passed."""
     deadline = None if seconds is None else time.monotonic() + seconds
     with suppress(UsageError):  # the cluster was removed

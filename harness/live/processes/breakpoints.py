@@ -32,7 +32,7 @@ def has_pending_lines(directory: str) -> bool:
     """Return whether a line has yet to run. A stored run may have outlived its plan, and then needs no tracer."""
     try:
         return bool(tracer.pending_lines(directory, tracer.read_plan(directory)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

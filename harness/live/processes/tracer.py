@@ -191,7 +191,7 @@ class Tracer:
                 memory = self._memory_of(thread)
                 self._disarm_needless(memory, list(memory.armed))
                 request = DETACH
-        except (ProcessLookupError, FileNotFoundError):  # it has been killed
+        except ProcessLookupError, FileNotFoundError:  # it has been killed
             pass
         except OSError as e:
             if self._libc.ptrace(GET_REGISTERS, thread, None, Registers()) == 0:  # so it is still alive

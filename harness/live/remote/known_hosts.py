@@ -43,7 +43,7 @@ def _entries(path: Path) -> Iterator[tuple[str, str, paramiko.PKey]]:
             continue
         try:
             entry = HostKeyEntry.from_line(" ".join(words[:3]))
-        except (InvalidHostKey, paramiko.SSHException, ValueError):
+        except InvalidHostKey, paramiko.SSHException, ValueError:
             continue
         if entry is not None and entry.key is not None:
             yield marker, words[0], entry.key

@@ -11,7 +11,6 @@ import linecache
 import re
 import reprlib
 import sysconfig
-import threading
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -31,8 +30,6 @@ VALUES_MAX, VALUE_CHARS = 6, 100
 TEXT_MAX = 1000
 """the most characters of a message, a result or an error in the history"""
 
-_parsing = threading.Lock()
-"""Python 3.11 can raise SystemError if two threads parse at once"""
 _brief = reprlib.Repr()
 _brief.maxstring = _brief.maxother = VALUE_CHARS
 
@@ -71,9 +68,8 @@ def recordable_text(text: str) -> str:
 def _enclosing(frame: FrameType, line: int) -> list[ast.stmt]:
     """Return the statements that include a line, outermost first; none if the source is not available."""
     try:
-        with _parsing:
-            tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
-    except (SyntaxError, ValueError):
+        tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
+    except SyntaxError, ValueError:
         return []
     statements = (node for node in ast.walk(tree) if isinstance(node, ast.stmt))
     return [node for node in statements if node.lineno <= line <= (node.end_lineno or 0)]

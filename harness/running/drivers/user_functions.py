@@ -194,7 +194,7 @@ def _recordable(result: Any) -> Any:
     """Return a copy of a driver's result for the history; a brief text if it is large or is not plain data."""
     try:
         encoded = msgspec.json.encode(result)
-    except (TypeError, ValueError, OverflowError, RecursionError):
+    except TypeError, ValueError, OverflowError, RecursionError:
         encoded = b""
     return (
         msgspec.json.decode(encoded)

@@ -199,7 +199,7 @@ class ResourceMeter:
             try:
                 if self._belongs(pid):
                     readings[pid] = _read(pid)
-            except (OSError, ValueError, IndexError):  # the process has just exited
+            except OSError, ValueError, IndexError:  # the process has just exited
                 continue
         self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
         return readings

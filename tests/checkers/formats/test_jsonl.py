@@ -30,7 +30,7 @@ def outcome(line: bytes) -> Op | None:
     """Return what msgspec makes of a line, with an index and a time of 64 bits."""
     try:
         op = msgspec.json.decode(line, type=Op)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
     return op if all(-(1 << 63) <= n < 1 << 63 for n in (op.index, op.time)) else None
 

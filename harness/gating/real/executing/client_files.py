@@ -9,18 +9,17 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 from harness.vm import inputs
 from splitbrain_loader.names import ROOT
 
-T = TypeVar("T")
 HARNESS = str(ROOT / "harness") + os.sep
 LIBRARIES = sys.stdlib_module_names | {"splitbrain_io"}
 """These packages open files on behalf of their callers."""
 
 
-def observed(search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
+def observed[T](search_path: Sequence[str], execute: Callable[[], T]) -> tuple[T, frozenset[Path]]:
     """Return a run's result, and the files that this worker has read. It imports from the ``search_path`` first."""
     sys.path[:] = list(dict.fromkeys((*search_path, *sys.path)))  # No directory is listed twice.
     inputs.search_path[:] = search_path

@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import combinations, count, islice
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -21,8 +20,6 @@ from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.shrinking.delta_debugging import minimize
-
-T = TypeVar("T")
 
 STRETCH_MAX = 1.5
 """Timers that differ by up to this factor are a small change of timing."""
@@ -210,7 +207,7 @@ class Suspects:
         return culprit
 
 
-def _fewest(items: list[T], holds: Callable[[list[T]], bool], *, optional: bool = False) -> list[T]:
+def _fewest[T](items: list[T], holds: Callable[[list[T]], bool], *, optional: bool = False) -> list[T]:
     """Return a minimal part of ``items``, not empty, that ``holds``. If ``optional``, lack of time gives them all."""
     tried: list[list[T]] = [[]]
 

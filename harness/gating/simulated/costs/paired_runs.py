@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -28,7 +28,6 @@ STALLS = "stalls"
 FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
 """Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
 HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
-M = TypeVar("M", Measurements, Usage)
 ROUNDING = 0.02
 """a reader will not notice if a stated rise differs this much from that of the two figures beside it"""
 
@@ -98,7 +97,7 @@ class Result(NamedTuple):
 
 
 @dataclass(eq=False)
-class CostTrial(ABC, Generic[M]):
+class CostTrial[M: (Measurements, Usage)](ABC):
     """The pairs of runs of one setup, and the latest result for each of its series of values."""
 
     setup: CostSetup

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from statistics import median
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.inspect import DataclassType, Field, NamedTupleType, StructType, Type, TypedDictType, type_info
 from msgspec.structs import astuple, replace
@@ -82,7 +82,6 @@ BASE_SIDE = 0
 CHANGE_SIDE = 1
 """The working tree's run has this index in a pair."""
 
-T = TypeVar("T")
 Pair = tuple[Measurements, Measurements]
 
 
@@ -285,7 +284,7 @@ def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
     return old, new
 
 
-def _measure_in_time(measure_both: Callable[[], T], left_s: float) -> T | JobError | None:
+def _measure_in_time[T](measure_both: Callable[[], T], left_s: float) -> T | JobError | None:
     """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
     end = time.monotonic() + left_s
     limit_s = math.ceil(max(left_s, 1))

@@ -279,7 +279,7 @@ def _minimize(run: Path, jobs: int) -> Path | None:
     deadline = time.monotonic() + SHRINK_S
     try:
         minimized, _ = shrink(run, jobs, _ignore_progress, until=deadline)
-    except (UsageError, HarnessError):
+    except UsageError, HarnessError:
         return None  # The original run is still evidence.
     return minimized
 

@@ -204,7 +204,7 @@ def _upgrade_spec(space: SearchSpace, seed: int) -> RunSpec:
     return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
 
 
-def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun, None, None]:
+def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[UpgradeRun]:
     """Execute runs, in worker processes if there are several."""
     if inquiry.jobs == 1 and inquiry.copies is None:
         with seldom_collecting():
