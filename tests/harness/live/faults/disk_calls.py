@@ -21,11 +21,12 @@ from pathlib import Path
 PAGE = 4096
 DOOMED = b"b"
 """the byte of which the writes consist that fail to reach the disk"""
-libc = ctypes.CDLL(None)
+libc = ctypes.CDLL(None, use_errno=True)
 AIO_CALLS = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}
 """machine -> the numbers of io_setup, io_submit, io_getevents and io_destroy"""
 IOCB = struct.Struct("QIiHhIQQqQII")
 IOCB_CMD_PWRITE = 1
+RWF_DSYNC, RWF_SYNC = 2, 4
 
 
 def outcome(call, *arguments):
@@ -59,7 +60,12 @@ def aio_write(fd, data, flags):
 
 
 def flagged_write(fd, data, flags):
-    os.pwritev(fd, [data], 0, flags)
+    """Write at the start of a file. Some builds of Python, such as conda-forge's, take no flags in ``os.pwritev``."""
+    buffer = ctypes.create_string_buffer(data)
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(buffer), len(data))
+    if libc.pwritev2(fd, vector, 1, ctypes.c_long(0), flags) < 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
 
 
 class File:
@@ -156,7 +162,7 @@ def synchronous_write(write, open_flags, write_flags, file):
 def failed_aio_write(file):
     direct = file.open(os.O_DIRECT)
     file.cause("fail")
-    result = outcome(aio_write, direct, DOOMED * PAGE, os.RWF_DSYNC)
+    result = outcome(aio_write, direct, DOOMED * PAGE, RWF_DSYNC)
     file.cause("heal")
     return result, file.after("reboot")
 
@@ -222,10 +228,10 @@ CASES = {
     "no-sync": no_sync,
     "O_SYNC": partial(synchronous_write, flagged_write, os.O_SYNC, 0),
     "O_DSYNC": partial(synchronous_write, flagged_write, os.O_DSYNC, 0),
-    "RWF_DSYNC": partial(synchronous_write, flagged_write, 0, os.RWF_DSYNC),
+    "RWF_DSYNC": partial(synchronous_write, flagged_write, 0, RWF_DSYNC),
     "aio-O_DSYNC": partial(synchronous_write, aio_write, os.O_DIRECT | os.O_DSYNC, 0),
-    "aio-RWF_DSYNC": partial(synchronous_write, aio_write, os.O_DIRECT, os.RWF_DSYNC),
-    "aio-RWF_SYNC": partial(synchronous_write, aio_write, os.O_DIRECT, os.RWF_SYNC),
+    "aio-RWF_DSYNC": partial(synchronous_write, aio_write, os.O_DIRECT, RWF_DSYNC),
+    "aio-RWF_SYNC": partial(synchronous_write, aio_write, os.O_DIRECT, RWF_SYNC),
     "aio-failure": failed_aio_write,
     "reserved-space": partial(reserved_space, 0),
     "reserved-space-beyond-the-end": partial(reserved_space, 1),
