@@ -26,7 +26,7 @@ def check_keys(history: History, keys: Column, op_of: Callable[[int], Any] = int
     for word, at in zip(*np.unique(keys.word[texts], return_index=True), strict=True):
         text = history.strings[word]
         if text in places:
-            one, other = (int(history.index[op_of(m)]) for m in (texts[at], places[text]))
+            one, other = (int(history.index[op_of(int(m))]) for m in (texts[at], places[text]))
             raise MalformedHistoryError(
                 f'op {one}: the key "{text}" is a string, but op {other} uses the number {text}; expected the '
                 "same type in both"

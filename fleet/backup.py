@@ -105,7 +105,8 @@ def assemble(strategy: str, revision: int, board: Rows, gossiped: Rows, settings
             keys.append(SavedKey(key, **record))
         elif table == "tasks":
             fields = {name: record[name] for name in SavedTask.__struct_fields__ if name in record}
-            tasks.append((record["added"], SavedTask(key, **fields | {"after": tuple(record["after"])})))
+            fields["after"] = tuple(record["after"])
+            tasks.append((record["added"], SavedTask(key, **fields)))
         else:
             kind: Literal["task", "lock"] = "task" if table == "claims" else "lock"
             leases.append(SavedLease(kind, key, record["holder"], record["token"]))
@@ -315,7 +316,8 @@ def restore(board: Board, tasks: Iterable[tuple[int, SavedTask]], notes: Iterabl
         board.notes[note.key] = AgentNote(*plain, note.by) if note.by and board.identities else Note(*plain)
     unfinished = []
     for added, task in tasks:
-        fields = asdict(task) | {"tries": max(0, task.tries - (task.state == "claimed"))}
+        fields = asdict(task)
+        fields["tries"] = max(0, task.tries - (task.state == "claimed"))
         fields = {name: value for name, value in fields.items() if name in kind.__struct_fields__}
         stored[task.name] = kind(added=added, revision=revision, **fields)
         unfinished += [task.name] * (task.state not in FINISHED)

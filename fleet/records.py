@@ -93,7 +93,7 @@ def attributed(task: Task, before: State | None, state: State, agent: str) -> Ta
     """Return a task that records who took it from the state ``before`` (None for a new one) to ``state``."""
     if not agent or state == before:
         return task
-    fields = asdict(task) | {"finished_by": agent if state in FINISHED else ""}
+    fields: dict[str, Any] = asdict(task) | {"finished_by": agent if state in FINISHED else ""}
     if before is None or state == "claimed":
         fields["added_by" if before is None else "claimed_by"] = agent
     return AgentTask(**fields)

@@ -33,7 +33,7 @@ def console() -> Console:
 
 def escape_unencodable() -> None:
     """Make the standard streams write characters that their encoding lacks as in JSON, instead of failing."""
-    codecs.register_error("json", lambda e: (json.dumps(e.object[e.start : e.end])[1:-1], e.end))  # type: ignore[attr-defined]
+    codecs.register_error("json", lambda e: (json.dumps(e.object[e.start : e.end])[1:-1], e.end))
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="json")

@@ -105,6 +105,8 @@ def _is_in_text(text: str | bytes, line: int) -> bool:
         return any(
             isinstance(token, yaml.ScalarToken)
             and not token.plain
+            and token.start_mark is not None
+            and token.end_mark is not None
             and (token.start_mark.line, 0) < (line, 0) < (token.end_mark.line, token.end_mark.column)
             for token in yaml.scan(text, StrictLoader)
         )

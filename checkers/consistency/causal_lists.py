@@ -143,7 +143,7 @@ def _inversion(past: Past, seen: Int32) -> tuple[int, int] | None:
     if there is no such pair.
     """
     clock, slot = past.clock.reshape(-1, past.width), past.slot[seen[1:]]
-    known: Int64 = np.maximum.accumulate(clock[seen[:-1]])[np.arange(len(slot)), slot]
+    known = np.maximum.accumulate(clock[seen[:-1]])[np.arange(len(slot)), slot]
     late = np.flatnonzero(known >= clock[seen[1:], slot])
     if not len(late):
         return None

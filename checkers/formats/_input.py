@@ -58,7 +58,7 @@ class Input:
         else:
             self.data[:kept] = self.data[at : self.size]
         with memoryview(self.data) as view:
-            count = self._file.readinto(view[kept : len(self.data) - 2])  # type: ignore[attr-defined]
+            count: int = self._file.readinto(view[kept : len(self.data) - 2])  # type: ignore[attr-defined]
         if not self._started and self.data.startswith(MARK):
             self.data[: len(MARK)] = b" " * len(MARK)
         self._started = True

@@ -33,7 +33,7 @@ def events_of(graph: Graph, classes: int, *, snapshots: bool) -> Events:
     used = (classes | mask(FAN)) >> graph.of.astype(np.int16) & 1 == 1
     src, dst, cls = graph.sources()[used], graph.to[used], graph.of[used].astype(np.int16)
     txns = np.arange(graph.txns)
-    edges = [(src, dst)]
+    edges: list[tuple[Int32 | Int64, Int32 | Int64]] = [(src, dst)]
     if snapshots:
         is_rw, is_fan = RWS >> cls & 1 == 1, cls == FAN
         edges = [

@@ -315,7 +315,8 @@ def edges(found: Registers, pairs: Pairs) -> tuple[Int32, Int32, Classes, int]:
     begun = _edge_arrays(0)
     for _ in range(2):
         given = map(view, (micro.txn, found.version, spans, found.writer[final], *readers))
-        kernel.beginnings(*(*given, len(micro), *map(view, (sizes, *begun))))
+        arguments: tuple[Any, ...] = (*given, len(micro), *map(view, (sizes, *begun)))
+        kernel.beginnings(*arguments)
         if len(begun[0]) == sizes[0]:
             break
         begun = _edge_arrays(int(sizes[0]))

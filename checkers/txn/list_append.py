@@ -301,7 +301,7 @@ class NonCycleAnomalies:
         if not self.failed.any():
             return
         key = np.repeat(np.arange(len(found.offsets) - 1), np.diff(found.offsets))
-        committed = np.append(found.committed, 0)[self.writer] == 1
+        committed = np.append(found.committed, [0])[self.writer] == 1
         at = np.flatnonzero(self.failed[:-1] & committed[1:] & (key[:-1] == key[1:])) + 1
         for position in self.out.add_indexes("dirty-update", at):
             one, two = int(found.writers[position - 1]), int(found.writers[position])

@@ -64,7 +64,7 @@ def inferred_values(micro: Micro, *, written_back: bool = True) -> Bools:
     reads = np.flatnonzero((micro.f == R) & micro.known[micro.txn])
     was_empty = np.isin(micro.key[reads], micro.key[reads[nothing[reads]]])
     write = first_write[version[reads]]
-    writer = np.append(micro.txn, len(micro))[write]
+    writer = np.append(micro.txn, [len(micro)])[write]
     is_early = micro.end[micro.txn[reads]] < np.append(micro.begin, len(micro.history))[writer]
     if written_back:
         is_early |= (writer == micro.txn[reads]) & (write > reads)

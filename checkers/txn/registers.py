@@ -82,7 +82,8 @@ def registers(
     known, aborted = micro.known.astype(np.uint8), (micro.outcome == FAIL).astype(np.uint8)
     version = np.empty(m, np.int32)
     given = map(view, (*did, words, unwritten.astype(np.uint8), known))
-    count = kernel.number(*(*given, keys, view(table(m)), view(version)))
+    arguments: tuple[Any, ...] = (*given, keys, view(table(m)), view(version))
+    count = kernel.number(*arguments)
     if separate:
         count = _separate(micro, version, count)
     role, later, updated, future = (np.zeros(m, np.uint8) for _ in range(4))

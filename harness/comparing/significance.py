@@ -55,7 +55,8 @@ class Sample(msgspec.Struct, frozen=True):
         aligned = moved - (np.bincount(self.block, moved) / size)[self.block]
         # rounded, so that equal values have equal ranks
         _, place, alike = np.unique(aligned.round(9), return_inverse=True, return_counts=True)
-        return (np.cumsum(alike) - (alike - 1) / 2)[place]
+        ranks: Floats = np.cumsum(alike) - (alike - 1) / 2
+        return ranks[place]
 
     def z_score(self, shift: float = 0.0) -> float:
         """Return the statistic's z-score, under the null hypothesis that the groups differ by ``shift``."""

@@ -19,7 +19,7 @@ from contextlib import suppress
 from contextvars import Context
 from functools import cached_property, partial
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, cast
 
 from harness.eager import Handover
 from harness.systems.optional_names import is_placeholder
@@ -272,11 +272,10 @@ class ThreadedClient:
             exchange.put(partial(finish, outcome))
 
         exchange.submit(worker, ask)
-        result: dict[str, Any]
         result, error = await done
         if error is not None:
             raise error
-        return result
+        return cast("dict[str, Any]", result)
 
     def _return_to_pool(self, worker: _Worker, owner: str | None) -> None:
         if worker.is_open and not self._is_closed:

@@ -170,7 +170,8 @@ def lifo_violations(elements: Elements) -> Int64:
         view(np.zeros(n + 1, np.int64)),
         view(found),
     )
-    return events[order][found[:count]]
+    ordered: Int64 = events[order]
+    return ordered[found[:count]]
 
 
 def _smallest(rank: Int64, elements: Elements) -> Int64:

@@ -62,9 +62,8 @@ class _Pool(Clusters):
         self._names[future] = name
         return future
 
-    def ended(self, future: Future[Any]) -> Shown:
+    def ended(self, future: Future[tuple[Shown, Use]]) -> Shown:
         name = self._names.pop(future)
-        signatures: Shown
         try:
             signatures, use = future.result()
         except DiedError:
