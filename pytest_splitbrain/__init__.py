@@ -1,7 +1,7 @@
 """The pytest plugin: the marker ``splitbrain``, and options for the seed and the effort (docs/pytest.md).
 
 pytest loads it in every project of an environment, so it imports nothing of Splitbrain unless the project uses it,
-and it must work with every pytest from 7.0 on (`.ci/nightly old-pytest`).
+and it must work with every pytest from 7.3.2 on (`.ci/nightly old-pytest`).
 """
 
 from __future__ import annotations
