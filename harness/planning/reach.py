@@ -159,8 +159,14 @@ class Reach:
 
     def _follow_import(self, namespace: Namespace, statement: Import, path: Sequence[str]) -> None:
         """Follow a dotted name whose first part comes from an import ``statement``."""
+        for alias in statement.names:
+            if _bound(alias) in (path[0], "*"):
+                self._follow_alias(namespace, statement, alias, path)
+
+    def _follow_alias(
+        self, namespace: Namespace, statement: Import, alias: ast.alias, path: Sequence[str]
+    ) -> None:
         load = namespace["__builtins__"]["__import__"]
-        alias = next(one for one in statement.names if _bound(one) in (path[0], "*"))
         with suppress(ImportError):  # an optional library
             if isinstance(statement, ast.Import):
                 module = load(alias.name, namespace, None, ["__name__"] if alias.asname else [], 0)

@@ -48,6 +48,16 @@ class _Renaming(ast.NodeTransformer):
         return ast.Call(ast.Name(READ, ast.Load()), [node.value, ast.Constant(node.attr)], [])
 
 
+class _ModuleCopy(ModuleType):
+    """Leaves missing names to its ``__getattr__``. After ``lazy import a.b``, Python would give the old ``b``."""
+
+    def __getattribute__(self, name: str) -> Any:
+        namespace = super().__getattribute__("__dict__")
+        if name in namespace or name.startswith("__"):
+            return super().__getattribute__(name)
+        return namespace["__getattr__"](name)
+
+
 class Rebinding:
     """Copies of the definitions in ``reach``, which use ``values`` in place of the definitions that they borrow.
 
@@ -126,7 +136,7 @@ class Rebinding:
         def load(*arguments: Any) -> ModuleType:
             return self._module(old["__builtins__"]["__import__"](*arguments))
 
-        module = self._modules[name] = ModuleType(name)
+        module = self._modules[name] = _ModuleCopy(name)
         new = vars(module)
         new |= {
             key: one for key, one in old.items() if not (isinstance(one, ModuleType) and _is_old(vars(one)))

@@ -1,7 +1,8 @@
 """Imports another version of a protocol beside the one in the working tree.
 
 A version's modules get a private prefix in ``sys.modules``, and an ``__import__`` of their own that adds it. So they
-find one another under their usual names, also in imports inside functions. All other imports are the process's.
+find one another under their usual names, also in lazy imports and inside functions. All other imports are the
+process's.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import importlib
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from functools import cache, cached_property, lru_cache, reduce
+from functools import cache, cached_property, lru_cache, partial, reduce
 from hashlib import sha256
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec, resolve_name
@@ -45,6 +46,8 @@ from splitbrain_loader.references import split
 
 PREFIX = "splitbrain_version_"
 """how the module names of other versions begin"""
+_LAZY = "lazy:"
+"""how the name in a version's lazy import begins, until the import is resolved"""
 PROTOCOL_PACKAGES = ("nodes", "fleet")
 """Splitbrain's packages that contain protocols"""
 _SHARED_BY_CHECKERS = tuple(
@@ -57,6 +60,12 @@ _SHARED_BY_CHECKERS = tuple(
 def _compiled(source: bytes, file: str) -> CodeType:
     """Compile a file once, however many directories link to it."""
     return compile(source, file, "exec", dont_inherit=True)
+
+
+def _deferred(name: str, namespace: dict[str, Any], fromlist: Sequence[str] | None) -> object:
+    """Return a lazy import for a module's ``namespace``. Python creates those only outside functions."""
+    create = partial(builtins.__lazy_import__, name, namespace, namespace, fromlist, 0)
+    return eval("create()", {"create": create})  # noqa: S307
 
 
 class _Loader(SourceFileLoader):
@@ -84,7 +93,7 @@ class Version:
 
     def __init__(self, root: Path, tree: Path, source: Path, *, is_commit: bool) -> None:
         self.root, self.tree, self.is_commit = root, tree, is_commit
-        self.builtins = {**vars(builtins), "__import__": self._import}
+        self.builtins = {**vars(builtins), "__import__": self._import, "__lazy_import__": self._lazy_import}
         file = former_file(root, tree, source)
         self._renamed = {source: file}
         base, package = package_of(file)
@@ -249,6 +258,7 @@ class Version:
         fromlist: Sequence[str] | None = (),
         level: int = 0,
     ) -> ModuleType:
+        name = name.removeprefix(_LAZY)
         if level:
             name = resolve_name("." * level + name, (globals or {}).get("__package__"))
         top = name.partition(".")[0]
@@ -259,6 +269,28 @@ class Version:
         return (
             builtins.__import__(f"{self._prefix}.{name}", fromlist=fromlist) if fromlist else self.module(top)
         )
+
+    def _lazy_import(
+        self,
+        name: str,
+        namespace: dict[str, Any],
+        _locals: object,
+        fromlist: Sequence[str] | None,
+        level: int,
+    ) -> object:
+        """Defer an import under a name that no module has, so that ``_import`` must resolve it.
+
+        Python answers ``lazy from a import b`` from ``sys.modules["a"]`` if it can, which is the working tree's.
+        """
+        if sys.get_lazy_imports_filter() is not None:  # a filter may demand an import of that name at once
+            return self._import(name, namespace, None, fromlist, level)
+        if level:
+            absolute = resolve_name("." * level + name, namespace.get("__package__"))
+            name = f"{self._prefix}.{absolute}"
+        elif not fromlist:
+            # After ``lazy import a.b, a.c``, Python finds ``b`` only if it has seen the module's real name.
+            _deferred(f"{self._prefix}.{name}" if self._is_own(name) else name, namespace, None)
+        return _deferred(_LAZY + name, namespace, fromlist)
 
     def _importlib(self) -> ModuleType:
         """Return an ``importlib`` whose ``import_module`` finds this version's modules."""

@@ -187,3 +187,26 @@ def test_the_invariants_of_our_protocols_can_be_transferred(ours, name):
         )
         == []
     )
+
+
+@pytest.mark.parametrize(
+    ("package", "imports", "few"),
+    [
+        ("checks_a", "lazy from checks_a.rules import few", "few"),
+        ("checks_b", "lazy import checks_b.rules, checks_b.other", "checks_b.rules.few"),
+        ("checks_c", "lazy import checks_c.other, checks_c.rules", "checks_c.rules.few"),
+    ],
+)
+def test_a_lazily_imported_invariant_recognizes_the_new_classes(versions, tmp_path, package, imports, few):
+    source = with_checks(imports, f"invariants=(lambda cores: {few}(cores),)")
+    source = source.replace("class Member", f"from {package}.marks import Mark\n\nclass Member(Mark)", 1)
+    fields = versions(source, source)
+    for version, limit in (("old", 1), ("new", 999)):
+        (home := tmp_path / version / package).mkdir()
+        (home / "__init__.py").touch()
+        (home / "other.py").touch()
+        (home / "marks.py").write_text("class Mark: pass")
+        rules = FEW.replace("LIMIT = 1", f"LIMIT = {limit}").replace("Member", "Mark")
+        (home / "rules.py").write_text(f"lazy from .marks import Mark\n{rules}")
+    assert failures(system=fields["system"]) == []
+    assert failures(**fields) == VIOLATED

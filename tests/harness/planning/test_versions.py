@@ -145,3 +145,35 @@ def test_shared_modules_import_no_other_module_of_a_protocol():
         steps = instructions(ROOT / f"{name.replace('.', '/')}.py")
         imported = {step.argval for step in steps if step.opname == "IMPORT_NAME"}
         assert {one for one in imported if one.startswith(("nodes", "fleet"))} <= set(SHARED)
+
+
+@pytest.mark.parametrize(
+    ("package", "imports", "number"),
+    [
+        ("lazy_a", "lazy from lazy_a.words import NUMBER", "NUMBER"),
+        ("lazy_b", "lazy from .words import NUMBER", "NUMBER"),
+        ("lazy_c", "lazy from . import words", "words.NUMBER"),
+        ("lazy_d", "lazy import lazy_d.words as words", "words.NUMBER"),
+        ("lazy_e", "lazy import lazy_e.words, lazy_e.other", "lazy_e.words.NUMBER"),
+        ("lazy_f", "__lazy_modules__ = ['lazy_f.words']\nfrom lazy_f.words import NUMBER", "NUMBER"),
+        ("lazy_g", "lazy from importlib import import_module as load", "load('lazy_g.words').NUMBER"),  # data
+        ("lazy_h", "lazy from lazy_h import exported", "exported.NUMBER"),
+        ("lazy_i", "lazy import xml.dom, xml.sax\nlazy from .words import NUMBER", "xml.dom.Node and NUMBER"),
+    ],
+)
+def test_a_lazy_import_finds_its_own_version_and_stays_lazy(repository, package, imports, number):
+    (home := repository / package).mkdir()
+    (home / "__init__.py").write_text("lazy from . import words as exported")
+    (home / "other.py").touch()
+    (home / "mine.py").write_text(
+        f"lazy from absent_module import anything\n{imports}\n"
+        "from msgspec.structs import replace\nfrom nodes.systems import RAFT\n"
+        f"SYSTEM = replace(RAFT, name='mine', may_fail=lambda n: {number})"
+    )
+    (home / "words.py").write_text("from .mine import SYSTEM\nNUMBER = 1")
+    commit(repository)
+    (home / "words.py").write_text("from .mine import SYSTEM\nNUMBER = 20")
+    spec = RunSpec(system=f"{package}/mine.py")
+
+    assert described(spec).may_fail(3) == 20
+    assert described(replace(spec, version="HEAD")).may_fail(3) == 1
