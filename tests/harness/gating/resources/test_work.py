@@ -113,3 +113,17 @@ def test_a_pass_over_the_state_is_counted(tmp_path, statement):
 def test_a_large_operand_alone_costs_nothing(tmp_path, statement):
     small, large = work_at_two_sizes(tmp_path, statement)
     assert large == small > 0
+
+
+@pytest.mark.parametrize(
+    ("module", "imports", "call"),
+    [("work_a", "lazy from work_a import scan", "scan"), ("work_b", "lazy import work_b", "work_b.scan")],
+)
+def test_a_lazily_imported_helper_is_counted(tmp_path, monkeypatch, module, imports, call):
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / f"{module}.py").write_text("def scan():\n    for _ in range(1000): pass")
+    (file := tmp_path / "core.py").write_text(f"lazy import absent_module\n{imports}\ndef step(): {call}()")
+    step = runpy.run_path(str(file))["step"]
+    with WorkCounter([step]).counting() as work:
+        step()
+    assert sum(work.values()) > 1000
