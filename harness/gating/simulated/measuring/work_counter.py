@@ -205,6 +205,8 @@ def _metered_expression(node: ast.expr) -> ast.expr:
             return _copied(node)
         case ast.Starred(ctx=ast.Load()):
             node.value = _copied(node.value)
+        case ast.DictComp(value=None):
+            node.key = _copied(node.key)
         case ast.Dict(keys=keys, values=values):
             node.values = [value if key else _copied(value) for key, value in zip(keys, values, strict=True)]
         case ast.Compare(ops=[ast.In() | ast.NotIn() as test], comparators=[right]):

@@ -52,6 +52,8 @@ LINEAR = (
     "return log + [1]",
     "return [*log, 1]",
     "return {**table}",
+    "return {**one for one in [table]}",
+    "return [*one for one in [log]]",
     "return dict(table)",
     "return table.copy()",
     "self.frozen += (1,)",
