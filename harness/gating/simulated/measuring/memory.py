@@ -62,7 +62,7 @@ def elements(value: object) -> list[Any]:
     """Return what a collection, a closure or a partial function contains."""
     if isinstance(value, COLLECTIONS):
         return list(value)
-    if isinstance(value, dict):
+    if isinstance(value, dict | frozendict):
         return [*value, *value.values()]
     if isinstance(value, partial):
         return [value.func, value.args, value.keywords]

@@ -23,7 +23,7 @@ ELEMENT, BYTE = 1 / 4, 1 / 64
 """the units for reading or copying one"""
 
 _VALUES: type[Any] = type({}.values())
-_SIZED: tuple[type[Any], ...] = (*COLLECTIONS, dict, _VALUES, type({}.keys()), type({}.items()))
+_SIZED: tuple[type[Any], ...] = (*COLLECTIONS, dict, frozendict, _VALUES, type({}.keys()), type({}.items()))
 _UNINDEXED = (list, tuple, deque, _VALUES)
 _READS_ARGUMENTS = frozenset(
     {
@@ -32,6 +32,7 @@ _READS_ARGUMENTS = frozenset(
         "set",
         "frozenset",
         "dict",
+        "frozendict",
         "deque",
         "Counter",
         "OrderedDict",
@@ -90,7 +91,7 @@ class WorkMeter:
 
     def extended(self, line: int, value: object) -> None:
         """Price the result of an operator such as ``+=``, which copies what it cannot change."""
-        if isinstance(value, (tuple, frozenset, bytes, str)):
+        if isinstance(value, (tuple, frozenset, frozendict, bytes, str)):
             self.lines[line] += _size(value)
 
     def contains(self, line: int, wanted: object, values: Any) -> bool:

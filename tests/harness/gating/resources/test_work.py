@@ -4,6 +4,7 @@ import runpy
 
 import pytest
 
+from harness.gating.simulated.measuring.memory import held
 from harness.gating.simulated.measuring.work_counter import WorkCounter
 
 MODULE = '''
@@ -30,6 +31,7 @@ class Core(Base):
     def __init__(self, n):
         self.log, self.table, self.members = list(range(n)), dict.fromkeys(range(n), 1), set(range(n))
         self.twin, self.frozen, self.data = list(self.log), tuple(self.log), encode(self.log)
+        self.fixed = frozendict(self.table)
 
     def step(self):
         log, table, members, data = self.log, self.table, self.members, self.data
@@ -57,6 +59,9 @@ LINEAR = (
     "return dict(table)",
     "return table.copy()",
     "self.frozen += (1,)",
+    "self.fixed |= {0: 1}",
+    "return self.fixed | {0: 1}",
+    "return frozendict(table)",
     "return members - members",
     "return -1 not in log",
     "return 0 in table.values()",
@@ -129,3 +134,8 @@ def test_a_lazily_imported_helper_is_counted(tmp_path, monkeypatch, module, impo
     with WorkCounter([step]).counting() as work:
         step()
     assert sum(work.values()) > 1000
+
+
+def test_a_frozendict_holds_as_much_memory_as_a_dict():
+    table = {number: [str(number)] for number in range(100)}
+    assert held(frozendict(table)).total() == held(table).total()
