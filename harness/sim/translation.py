@@ -66,7 +66,7 @@ def _losses(sent: Any, got: Any, path: str) -> Iterator[Mismatch]:
     if type(sent) in (list, tuple) and type(got) in (list, tuple):
         for one, other in zip(sent, got, strict=False):
             yield from _losses(one, other, path)
-    elif type(sent) is dict and type(got) is dict:
+    elif type(sent) in (dict, frozendict) and type(got) in (dict, frozendict):
         for key in (key for key in sent if key in got):
             yield from _losses(sent[key], got[key], path)
     elif (pairing := _pairing(type(sent), type(got))) is not None:  # type: ignore[arg-type]
@@ -144,7 +144,7 @@ def _field_in(error: str, value: Any) -> str:
             value = getattr(value, field.name)
         elif isinstance(value, list | tuple) and index.isdigit():
             value = value[int(index)]
-        elif isinstance(value, dict):
+        elif isinstance(value, dict | frozendict):
             names += [name] if name else []
             value = value.get(name) if name else next(iter(value.values()), None)
     return ".".join([*names, *re.findall(r"(?:required|unknown) field `([^`]*)`", what)])

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from harness.gating.simulated.upgrades.formats import differences
+from harness.sim.translation import translated
 from nodes.systems import SYSTEMS
 
 SOURCE = """\
@@ -94,6 +95,9 @@ def versions(tmp_path, monkeypatch):
         ("ballot: int", "number: int"),
         ("    last: Entry", "    last: Entry\n    time: int = 0"),
         ("list[Entry]", "tuple[Entry, ...]"),
+        ("dict[str, Any]", "frozendict[str, Any]"),
+        ("list[Entry]", "Many[Entry]", "class Phase", "type Many[T] = list[T]\nclass Phase"),
+        ("messages = ", "type messages = "),
         ("    round: int\n    entries: list[Entry]", "    entries: list[Entry]\n    round: int"),
         ("round: int", 'round: Annotated[int, msgspec.Meta(description="a round")]'),
         (
@@ -127,6 +131,7 @@ def test_compatible_changes_are_not_reported(versions, edits):
         (("Ping | Pong |", "Ping |"), "message:pong"),
         (("body: dict[str, Any]", "body: dict[str, Any]\n    size: int = 0"), "message:strict.size"),
         (("body: dict[str, Any]", "body: dict[int, Any]"), "message:strict.body"),
+        (("body: dict[str, Any]", "body: frozendict[int, Any]"), "message:strict.body"),
         (("ASK = 1\n    TELL = 2", "ASK = 2\n    TELL = 1"), "message:ping.phase"),
         (('"slow"', '"safe"'), "message:ping.mode"),
         (("tuple[int, int]", "tuple[int, int, int]"), "message:ping.span.2"),
@@ -151,6 +156,7 @@ def test_a_break_is_one_failure(versions, edits, key):
         (("round: int", "round: Annotated[int, msgspec.Meta(ge=0)]"), "message:ping.round"),
         (("TELL = 2", "TELL = 2\n    DONE = 3"), "message:ping.phase"),
         (("dict[str, Any]", "dict[str, int]"), "message:strict.body"),
+        (("dict[str, Any]", "frozendict[str, int]"), "message:strict.body"),
     ],
 )
 def test_a_change_that_depends_on_the_values_is_a_warning(versions, edits, key):
@@ -183,3 +189,13 @@ def test_a_protocol_does_not_differ_from_itself(name):
 def test_a_protocol_may_have_no_records(versions):
     old, new = (SimpleNamespace(messages=module.messages, records=None) for module in versions())
     assert differences(old, new) == []
+
+
+def test_a_field_that_is_lost_inside_a_frozendict_is_found():
+    def message(field):
+        inner = msgspec.defstruct("Inner", [(field, int, 0)])
+        return msgspec.defstruct("Outer", [("table", frozendict[str, inner])]), inner
+
+    (writer, inner), (reader, _) = message("term"), message("epoch")
+    _, [mismatch] = translated(writer(frozendict(a=inner(1))), reader)
+    assert mismatch.field == "table.term"

@@ -20,6 +20,7 @@ from nodes.description import System
 Level = Literal["failure", "warning"]
 Composite = types.StructType | types.DataclassType | types.TypedDictType | types.NamedTupleType
 Sequence = types.ListType | types.VarTupleType | types.SetType | types.FrozenSetType
+Mapping = types.DictType | types.FrozenDictType
 Choice = types.EnumType | types.LiteralType
 Opaque = types.AnyType | types.RawType
 LIMITS = ("gt", "ge", "lt", "le", "multiple_of", "min_length", "max_length", "pattern")
@@ -150,7 +151,7 @@ class _Comparison:
             self._layouts(site, was, now)
         elif isinstance(old, Sequence) and isinstance(new, Sequence):
             self._compare(site, old.item_type, new.item_type)
-        elif isinstance(old, types.DictType) and isinstance(new, types.DictType):
+        elif isinstance(old, Mapping) and isinstance(new, Mapping):
             self._compare(site, old.key_type, new.key_type)
             self._compare(site, old.value_type, new.value_type)
         elif isinstance(old, Choice) and isinstance(new, Choice):
@@ -320,7 +321,7 @@ def _encoding(kind: types.Type) -> str:
         return "array" if layout.is_array else "map"
     if isinstance(kind, Sequence):
         return "array"
-    if isinstance(kind, types.DictType):
+    if isinstance(kind, Mapping):
         return "map"
     if isinstance(kind, Choice):
         return " | ".join(sorted({type(value).__name__ for value in _values(kind).values()}))
@@ -383,7 +384,7 @@ def _name(kind: types.Type) -> str:
         return f"list[{_name(kind.item_type)}]"
     if isinstance(kind, types.TupleType):
         return f"tuple[{', '.join(map(_name, kind.item_types))}]"
-    if isinstance(kind, types.DictType):
+    if isinstance(kind, Mapping):
         return f"dict[{_name(kind.key_type)}, {_name(kind.value_type)}]"
     if isinstance(kind, types.LiteralType):
         return " | ".join(map(repr, kind.values))
