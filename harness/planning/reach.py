@@ -111,6 +111,9 @@ class Reach:
         self._values.append(value)
         if isinstance(value, type):
             self._follow_name(namespace_of(value), value.__qualname__.split(".")[:1])
+        elif isinstance(value, sentinel):
+            home = getattr(sys.modules.get(value.__module__), "__dict__", {})
+            self._follow_name(home, [value.__name__])
         elif isinstance(value, FunctionType) and (source := self._source(value.__globals__)):
             if value.__qualname__ in source.statements:
                 self._follow_name(value.__globals__, [value.__qualname__])

@@ -74,8 +74,8 @@ class Rebinding:
         """Return the copy of a value that the reach includes. Raises TypeError if none can be made."""
         if type(value) in (tuple, list, set, frozenset):
             return type(value)(map(self.rebound, value))
-        if type(value) is dict:
-            return {self.rebound(key): self.rebound(item) for key, item in value.items()}
+        if type(value) in (dict, frozendict):
+            return type(value)({self.rebound(key): self.rebound(item) for key, item in value.items()})
         if isinstance(value, FunctionType):
             return self._function(value)
         if isinstance(value, partial):
@@ -90,11 +90,13 @@ class Rebinding:
         if isinstance(value, Declaration):
             return replace(value, read=self.rebound(value.read), limit=self.rebound(value.limit))
         owner = value if isinstance(value, type) else type(value)
-        if not _is_old(namespace_of(owner)):
+        if not (isinstance(value, sentinel) or _is_old(namespace_of(owner))):
             return value
         for definition in (*self._reach.definitions, *self._reach.borrowed):
             if definition.value is value:
                 return self._globals(definition.namespace)[definition.name]
+        if isinstance(value, sentinel):
+            return value
         if owner is value:
             raise TypeError(f"{owner.__qualname__} is not defined at the top level of a module")
         instance = copy(value)

@@ -69,7 +69,7 @@ def versions(tmp_path, monkeypatch):
     return write
 
 
-@pytest.mark.nightly_except("body", "closure")
+@pytest.mark.nightly_except("body", "closure", "frozendict")
 @pytest.mark.parametrize(
     ("definitions", "field", "before", "after"),
     [
@@ -86,8 +86,24 @@ def versions(tmp_path, monkeypatch):
         (FEW, "invariants=(lambda cores: few(cores, 1),)", "cores, 1)", "cores, 999)"),
         (FEW, "invariants=(at_most(1),)", "at_most(1)", "at_most(999)"),
         (FEW, "invariants=(AtMost(1),)", "AtMost(1)", "AtMost(999)"),
+        (
+            FEW,
+            "invariants=(lambda cores, by=frozendict(a=few): by['a'](cores, 1),)",
+            "cores, 1)",
+            "cores, 999)",
+        ),
     ],
-    ids=["body", "table", "removed", "declaration", "constant", "lambda", "closure", "instance"],
+    ids=[
+        "body",
+        "table",
+        "removed",
+        "declaration",
+        "constant",
+        "lambda",
+        "closure",
+        "instance",
+        "frozendict",
+    ],
 )
 def test_an_old_invariant_recognizes_the_new_classes(versions, definitions, field, before, after):
     old = with_checks(definitions, field)
@@ -210,3 +226,12 @@ def test_a_lazily_imported_invariant_recognizes_the_new_classes(versions, tmp_pa
         (home / "rules.py").write_text(f"lazy from .marks import Mark\n{rules}")
     assert failures(system=fields["system"]) == []
     assert failures(**fields) == VIOLATED
+
+
+def test_an_old_invariant_recognizes_the_new_sentinel(versions):
+    definitions = (
+        "NOBODY = sentinel('NOBODY')\ndef never(vote): return lambda cores: cores['n0'].vote is not vote"
+    )
+    old = with_checks(definitions, "invariants=(never(NOBODY),)")
+    old = old.replace("    def handle(", "    vote = property(lambda self: NOBODY)\n\n    def handle(")
+    assert failures(**versions(old, old.replace("(never(NOBODY),)", "()"))) == VIOLATED

@@ -99,7 +99,7 @@ class CheckEdits:
 
     def _elements(self, collection: object) -> dict[str, str]:
         """Return the outline and the name of each element, or of each key of a mapping."""
-        elements = collection if isinstance(collection, dict) else parts(collection)
+        elements = collection if isinstance(collection, dict | frozendict) else parts(collection)
         return {
             self._outline(one): one if isinstance(one, str) else getattr(one, "__name__", type(one).__name__)
             for one in elements
