@@ -7,12 +7,13 @@ checked. ``of`` names the group whose nodes have the value; by default all do.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Literal, get_args
+from typing import Any, Literal
 
 import msgspec
 
 from nodes.kernel import Message, Reply
 from nodes.promises import Group
+from nodes.type_hints import alternatives
 
 Read = Callable[[Any], Any]
 
@@ -74,7 +75,7 @@ def durable(name: str, read: Read, *, told_by: Any = (), of: Group | str | None 
     ``told_by`` has the messages that rely on the value, as in ``Vote | Ack | Reply``. By default, all messages and
     replies do. After the restart, an integer may be greater, and a set or mapping may have further entries.
     """
-    kinds = told_by if isinstance(told_by, tuple | list) else get_args(told_by) or (told_by,)
+    kinds = told_by if isinstance(told_by, tuple | list) else alternatives(told_by)
     names = []
     for kind in kinds:
         if not (isinstance(kind, str) or (isinstance(kind, type) and issubclass(kind, Message | Reply))):

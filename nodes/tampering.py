@@ -16,6 +16,7 @@ import msgspec
 
 from nodes.kernel import Choices
 from nodes.rewriting import FIXED
+from nodes.type_hints import unaliased
 
 T = TypeVar("T")
 
@@ -95,7 +96,7 @@ def _declared(field: _Field) -> list[Any]:
 @cache
 def _literals(struct: Any) -> dict[str, list[Any]]:
     return {
-        field.name: [value for value in get_args(field.type) if isinstance(value, str | int)]
+        field.name: [value for value in get_args(unaliased(field.type)) if isinstance(value, str | int)]
         for field in msgspec.structs.fields(struct)
     }
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 import msgspec
 
@@ -49,6 +49,7 @@ from nemeses.types import lose_reply
 from nemeses.types.clock import CLOCKS, WALL, is_drift
 from nodes.declarations import Declaration
 from nodes.description import System
+from nodes.type_hints import alternatives
 from splitbrain_io import assertions
 from splitbrain_loader.references import is_local
 from workloads import drivers
@@ -245,7 +246,7 @@ def _check_declared_names(declaration: Declaration, system: System) -> None:
     """Raise UsageError if a declaration names a message or a group that the system does not have."""
     place = f"invariants: {declaration.__name__}"
     # ``messages`` is a union of classes, a single class, or None.
-    message_types = get_args(system.messages) or [system.messages]
+    message_types = alternatives(system.messages)
     messages = ["Reply", *(message_type.__name__ for message_type in message_types if message_type)]
     for name in declaration.told_by:
         if name not in messages:

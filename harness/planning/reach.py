@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import cache, lru_cache, partial
 from pathlib import Path
 from types import FunctionType, MethodType, ModuleType
-from typing import Any, get_args
+from typing import Any, TypeAliasType, get_args, get_origin
 
 import msgspec
 
@@ -202,7 +202,15 @@ def _parts_of_instance(value: Any) -> list[Any]:
     attributes = {} if isinstance(value, type | ModuleType) else getattr(value, "__dict__", {})
     if is_versioned(namespace_of(type(value))):
         return [type(value), attributes]
-    return [attributes["__wrapped__"]] if "__wrapped__" in attributes else [*get_args(value)]
+    return [attributes["__wrapped__"]] if "__wrapped__" in attributes else _parts_of_hint(value)
+
+
+def _parts_of_hint(value: Any) -> list[Any]:
+    if isinstance(value, TypeAliasType):
+        with suppress(Exception):  # it may use names that only a type checker imports
+            return [value.__value__]
+    origin = get_origin(value)
+    return [] if origin is None else [origin, *get_args(value)]
 
 
 def namespace_of(owner: type) -> Namespace:

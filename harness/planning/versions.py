@@ -34,6 +34,7 @@ SHARED = (
     "nodes.kernel",
     "nodes.description",
     "nodes.declarations",
+    "nodes.type_hints",
     "nodes.design_choices",
     "nodes.promises",
     "nodes.alterations",

@@ -10,7 +10,7 @@ import pytest
 
 from checkers import registry
 from harness.diagnosis.severity import signatures
-from harness.planning.checks import transfer
+from harness.planning.checks import Checks, transfer
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
@@ -235,3 +235,20 @@ def test_an_old_invariant_recognizes_the_new_sentinel(versions):
     old = with_checks(definitions, "invariants=(never(NOBODY),)")
     old = old.replace("    def handle(", "    vote = property(lambda self: NOBODY)\n\n    def handle(")
     assert failures(**versions(old, old.replace("(never(NOBODY),)", "()"))) == VIOLATED
+
+
+def test_a_declaration_may_name_a_message_of_a_type_alias(versions):
+    definitions = "from splitbrain import durable\ntype Messages = Ask | Answer"
+    source = with_checks(definitions, "invariants=(durable('id', lambda core: core.id, told_by=Ask),)")
+    source = source.replace("messages=Ask | Answer", "messages=Messages")
+    assert failures(system=versions(source, source)["system"]) == []
+
+
+@pytest.mark.parametrize("messages", ["Messages", "Ask | Answer | Rare[int]"])
+def test_every_message_belongs_to_the_protocol(versions, messages):
+    definitions = "class Rare[T](Message, frozen=True, tag='rare'): pass\ntype Messages = Ask | Answer | Rare"
+    source = with_checks(definitions, "invariants=()").replace(
+        "messages=Ask | Answer", f"messages={messages}"
+    )
+    system = described(RunSpec(system=versions(source, source)["system"]))
+    assert "Rare" in {one.name for one in Checks(system).protocol.definitions}

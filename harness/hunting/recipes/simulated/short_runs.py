@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterator, Mapping
 from copy import copy
 from functools import cache, partial
-from typing import Any, get_args
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -35,6 +35,7 @@ from nemeses.types import request, step
 from nemeses.types.clock import within_drift
 from nemeses.types.disk import LOST_SNAPSHOTS
 from nodes.description import Draws, System, no_tuning
+from nodes.type_hints import alternatives
 from workloads import registry as workloads
 
 NODES_MIN, NODES_MAX = 3, 10
@@ -351,7 +352,7 @@ def unreliable(draws: Stream, start_ms: int, stop_ms: int, recovery_ms: int) -> 
 @cache
 def message_types(messages: Any) -> tuple[str, ...]:
     """Return the tags of a protocol's messages."""
-    configs = (getattr(kind, "__struct_config__", None) for kind in get_args(messages) or (messages,))
+    configs = (getattr(kind, "__struct_config__", None) for kind in alternatives(messages))
     return tuple(str(config.tag) for config in configs if config is not None and config.tag is not None)
 
 
