@@ -18,6 +18,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.versions import is_stack
 from harness.systems.compose.project import settings_of
+from harness.systems.optional_names import signature_of
 from splitbrain_io.console import say_error
 from splitbrain_loader import DECLARATIONS, UserFileError, instructions
 from splitbrain_loader.references import module_of, resolve, split
@@ -68,7 +69,7 @@ def _declared_setup(file: str, defined: dict[str, Any]) -> object:
     declared = defined.get(DECLARATIONS)
     if isinstance(declared, dict) and SETUP in declared:
         return [declared[SETUP]] if callable(declared[SETUP]) else declared[SETUP] or []
-    if inspect.isfunction(own := defined.get(SETUP)) and list(inspect.signature(own).parameters) == ["stack"]:
+    if inspect.isfunction(own := defined.get(SETUP)) and list(signature_of(own).parameters) == ["stack"]:
         _warn_if_setup_is_unused(file)
     return []
 
@@ -130,7 +131,7 @@ def _is_plain(function: Any, parameters: list[str]) -> bool:
     """Return whether a call with an argument for each of ``parameters`` would run the function's body."""
     lazy = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
     try:
-        inspect.signature(function).bind(*parameters)
+        signature_of(function).bind(*parameters)
     except TypeError, ValueError:
         return False
     return not any(test(function) for test in lazy)

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import inspect
 import sys
+from annotationlib import Format
 from collections.abc import Callable, Mapping
 from difflib import get_close_matches
 from pathlib import Path
@@ -61,6 +62,11 @@ class Form(NamedTuple):
     """whether a value that fits is a setting although the file reads it; always, where a mistake does no harm"""
 
 
+def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    """Return a signature without evaluating its annotations, whose names may exist only for a type checker."""
+    return inspect.signature(function, annotation_format=Format.STRING)
+
+
 def hook_keywords(hook: str, function: Callable[..., Any]) -> set[str]:
     """Return the keyword arguments that a hook asks for."""
     return keywords_of(function, len(HOOKS[hook]))
@@ -87,7 +93,7 @@ def is_placeholder(value: Any) -> bool:
 
 def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
     try:
-        return list(inspect.signature(function).parameters.values())
+        return list(signature_of(function).parameters.values())
     except TypeError, ValueError:
         return []
 
@@ -99,7 +105,7 @@ def _hook(hook: str, release: int) -> Form:
         if not callable(value) or inspect.iscoroutinefunction(value):
             return False
         try:
-            inspect.signature(value).bind(*names, **dict.fromkeys(hook_keywords(hook, value)))
+            signature_of(value).bind(*names, **dict.fromkeys(hook_keywords(hook, value)))
         except TypeError, ValueError:
             return False
         return True
@@ -243,7 +249,7 @@ def _uses(file: UserFile) -> Uses:
 def _shown(value: Any) -> str:
     if inspect.isfunction(value):
         kind = "async def" if inspect.iscoroutinefunction(value) else "def"
-        return f"{kind} {value.__name__}{inspect.signature(value)}"
+        return f"{kind} {value.__name__}{signature_of(value)}"
     return repr(value)
 
 

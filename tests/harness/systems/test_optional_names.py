@@ -119,3 +119,8 @@ def test_a_default_of_the_files_own_is_kept(tmp_path: Path, default: Any, seen: 
         assert (await found.probe(place, None))[0].data == {"ready": True}
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(("parameters", "taken"), [("host: Unknown, port", True), ("host: Unknown", False)])
+def test_a_hooks_annotations_are_not_evaluated(tmp_path: Path, parameters: str, taken: bool) -> None:
+    assert is_setting(tmp_path, "ready", f"def ready({parameters}) -> unknown.Type: pass") == taken
