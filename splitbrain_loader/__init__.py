@@ -86,10 +86,14 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     sys.modules[module.__name__] = module  # dataclasses look it up there
     try:
         _execute(module, path)
+        # Unlike ``vars``, ``getattr`` resolves a lazy import.
+        named = {
+            key: getattr(module, key) for key in list(vars(module)) if key in {*BARE_NAMES, DECLARATIONS}
+        }
     except (Exception, SystemExit) as e:
         raise UserFileError(f"{name}: {failure(name, e)}") from e
-    declared = _declared(name, vars(module).get(DECLARATIONS, {}))
-    bare = {key: value for key, value in vars(module).items() if key in BARE_NAMES and key not in declared}
+    declared = _declared(name, named.pop(DECLARATIONS, {}))
+    bare = {key: value for key, value in named.items() if key not in declared}
     given = {key: value for key, value in declared.items() if value is not None}
     return UserFile(path, bare | given, frozenset(declared), module)
 

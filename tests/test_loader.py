@@ -98,3 +98,11 @@ def test_the_files_of_a_run_include_the_modules_that_they_import(tmp_path: Path)
     paths = [write(tmp_path / name, text) for name, text in texts.items()]
     write(tmp_path / "unused.py", "")
     assert own_files(RunSpec(checkers=[paths[0]])) == paths
+
+
+def test_a_setting_may_be_imported_lazily(tmp_path: Path) -> None:
+    write(tmp_path / "lazy_settings.py", "port, __splitbrain__ = 1, {'recovery_s': 2}")
+    text = "lazy from lazy_settings import port, __splitbrain__\nlazy import absent_module"
+    assert load(write(tmp_path / "mine.py", text)).settings == {"port": 1, "recovery_s": 2}
+    with pytest.raises(UserFileError, match="absent_module"):
+        load(write(tmp_path / "broken.py", "lazy from absent_module import Client"))
