@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from types import FunctionType, MethodType, ModuleType
+from types import FunctionType, LazyImportType, MethodType, ModuleType
 from typing import Any, TypeAliasType, get_args, get_origin
 
 import msgspec
@@ -177,6 +177,14 @@ class Reach:
             else:
                 module = load(statement.module or "", namespace, None, [alias.name], statement.level)
                 self._follow_name(vars(module), [alias.name if alias.asname else path[0], *path[1:]])
+
+
+def imported(value: object) -> object:
+    """Return the value of a module's global, which may be a lazy import that nothing has used yet."""
+    if isinstance(value, LazyImportType):
+        with suppress(Exception):  # the protocol may never use it
+            return value.resolve()
+    return value
 
 
 def parts(value: Any) -> list[Any]:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness.gating.answers import SourceRange
 from harness.planning.checks import Checks
+from harness.planning.reach import imported
 from harness.planning.renames import name_of
 from nodes.description import System
 
@@ -50,14 +51,22 @@ def is_instantiated(owner: type) -> bool:
     if _definition(owner) is None:
         return True
     home = sys.modules[owner.__module__]
+    package = owner.__module__.partition(".")[0]
     for name, module in list(sys.modules.items()):
-        values = getattr(module, "__dict__", {})
+        values = dict(getattr(module, "__dict__", {}))
+        if name.partition(".")[0] == package:
+            values = {alias: imported(value) for alias, value in values.items()}
         names = {alias for alias, value in values.items() if value is owner}
         if names or any(value is home for value in values.values()):
-            called = {name_of(node.func) for node in _nodes(name) if isinstance(node, ast.Call)}
+            called = {_callee(node) for node in _nodes(name) if isinstance(node, ast.Call)}
             if called & {owner.__name__, *names}:
                 return True
     return False
+
+
+def _callee(call: ast.Call) -> str:
+    """Return the name that is called, without the type arguments of a generic class."""
+    return name_of(call.func.value if isinstance(call.func, ast.Subscript) else call.func)
 
 
 def _definition(owner: type) -> tuple[str, ast.ClassDef] | None:

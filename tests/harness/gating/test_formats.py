@@ -199,3 +199,22 @@ def test_a_field_that_is_lost_inside_a_frozendict_is_found():
     (writer, inner), (reader, _) = message("term"), message("epoch")
     _, [mismatch] = translated(writer(frozendict(a=inner(1))), reader)
     assert mismatch.field == "table.term"
+
+
+@pytest.mark.parametrize(
+    ("package", "user"),
+    [
+        ("formats_a", "lazy from .wire import Gone as Spare\ndef f(): Spare()"),  # data
+        ("formats_b", "from .wire import Gone\ndef f(): Gone[int]()"),
+    ],
+)
+def test_a_removed_message_that_another_module_creates_is_a_failure(tmp_path, monkeypatch, package, user):
+    monkeypatch.syspath_prepend(tmp_path)
+    (home := tmp_path / package).mkdir()
+    (home / "__init__.py").write_text(user)
+    (home / "wire.py").write_text(
+        "from nodes.kernel import Message\nclass Gone[T](Message, frozen=True): pass"
+    )
+    old = SimpleNamespace(messages=importlib.import_module(f"{package}.wire").Gone, records=None)
+    [found] = differences(old, SimpleNamespace(messages=None, records=None))
+    assert found.level == "failure"

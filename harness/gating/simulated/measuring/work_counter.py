@@ -9,15 +9,16 @@ import ast
 import sysconfig
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from copy import copy
 from functools import cache, lru_cache
 from pathlib import Path
-from types import CodeType, FunctionType, LazyImportType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from harness.gating.simulated.measuring.memory import attributes, elements
 from harness.gating.simulated.measuring.work_prices import NAME, WorkMeter
+from harness.planning.reach import imported
 from harness.planning.version_loader import PROTOCOL_PACKAGES
 from harness.planning.versions import is_installed
 from splitbrain_loader.names import PACKAGES, ROOT
@@ -91,7 +92,7 @@ def _functions(roots: Iterable[object]) -> Iterator[FunctionType]:
         if id(namespace) in seen:
             return []
         seen.add(id(namespace))
-        return [_imported(value) for name, value in list(namespace.items()) if not name.startswith("__")]
+        return [imported(value) for name, value in list(namespace.items()) if not name.startswith("__")]
 
     pending = list(roots)
     for value in pending:  # grows while it is read
@@ -107,14 +108,6 @@ def _functions(roots: Iterable[object]) -> Iterator[FunctionType]:
         if isinstance(value, FunctionType) and _is_protocol(value.__code__.co_filename):
             pending += variables(value.__globals__)
             yield value
-
-
-def _imported(value: object) -> object:
-    """Resolve a lazy import, so that what is counted does not depend on what has run before."""
-    if isinstance(value, LazyImportType):
-        with suppress(Exception):  # the protocol may never use it
-            return value.resolve()
-    return value
 
 
 class _Rewritten(NamedTuple):
