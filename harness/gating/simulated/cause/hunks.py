@@ -202,6 +202,8 @@ def _definitions(node: Any) -> Iterator[tuple[str, Any]]:
     match node:
         case ast.FunctionDef(name) | ast.AsyncFunctionDef(name) | ast.ClassDef(name):
             yield name, node
+        case ast.TypeAlias(ast.Name(name)):
+            yield name, node
         case ast.Import(aliases) | ast.ImportFrom(_, aliases):
             for alias in aliases:
                 single = copy(node)
