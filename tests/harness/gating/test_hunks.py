@@ -17,3 +17,10 @@ def reverted(old, new):
 def test_a_changed_type_alias_is_one_hunk():
     [mixture] = reverted("type Term = int", "type Term = str")
     assert mixture["Term"].__value__ is int
+
+
+def test_a_renamed_variable_is_renamed_in_a_template_too():
+    old = "def f(term):\n    return t'{term}', 1"
+    [mixture] = reverted(old, old.replace("term", "epoch").replace("1", "2"))
+    template, number = mixture["f"](7)
+    assert (template.values, number) == ((7,), 1)

@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.gating.answers import SourceRange
 from harness.gating.versions.edits import BLOCKS, TOP_LEVEL, Function, is_docstring, without_blocks
-from harness.planning.renames import adopt_names, functions, names_in
+from harness.planning.renames import adopt_names, functions, names_in, walk
 
 FIELDS = "<fields>"
 """in place of a field's name: all fields of a class that has lost or reordered some"""
@@ -61,6 +61,10 @@ class SplitChange:
         old = [ast.parse(before or b"", file) for file, (before, _) in sources.items()]
         new = [ast.parse(after or b"", file) for file, (_, after) in sources.items()]
         adopt_names(old, new)
+        for node in walk((*old, *new)):
+            if isinstance(node, ast.Interpolation):
+                # ``ast.unparse`` prefers this text, which has the old names.
+                node.str = None  # type: ignore[assignment]
         self.old_names, self.new_names = names_in(old), names_in(new)
         self.hunks: list[Hunk] = []
         self.helpers: set[str] = set()
