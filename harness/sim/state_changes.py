@@ -34,12 +34,12 @@ def snapshot(core: object) -> dict[str, str]:
         elif (
             callable(value)
             or is_outbox(value)
-            or (not isinstance(value, tuple | frozenset) and id(value) in seen)
+            or (not isinstance(value, tuple | frozenset | frozendict) and id(value) in seen)
         ):
             continue
-        elif isinstance(value, dict | list | deque) and depth < DEPTH_MAX:
+        elif isinstance(value, dict | frozendict | list | deque) and depth < DEPTH_MAX:
             seen[id(value)] = value
-            items = list(value.items() if isinstance(value, dict) else enumerate(value))
+            items = list(value.items() if isinstance(value, dict | frozendict) else enumerate(value))
             if len(items) > ITEMS_MAX:
                 found[path] = f"{len(items)} items, ending with {text_of(items[-1][1])}"
             else:

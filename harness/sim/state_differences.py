@@ -43,7 +43,7 @@ def differing_fields(own: Any, other: Any) -> Iterator[str]:
 
 
 def _entries(name: str, own: Any, other: Any) -> Iterator[Pair]:
-    if isinstance(own, dict) and isinstance(other, dict):
+    if isinstance(own, dict | frozendict) and isinstance(other, dict | frozendict):
         keys = islice(own, ENTRIES_MAX)
         yield from ((name, n, own[key], other[key]) for n, key in enumerate(keys) if key in other)
 

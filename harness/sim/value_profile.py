@@ -15,7 +15,7 @@ from harness.sim.triggers import Span, span_of
 
 NAME = "__splitbrain_profile__"
 """the global under which rewritten code finds its ``Profile``"""
-SIZED = (list, tuple, dict, set, frozenset, deque)
+SIZED = (list, tuple, dict, frozendict, set, frozenset, deque)
 SHORT_TEXT = 256
 """Names, keys and digests are shorter, and their lengths mean nothing."""
 

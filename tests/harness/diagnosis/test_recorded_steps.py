@@ -77,3 +77,10 @@ def test_a_core_can_hide_attributes_from_the_state_rows(hidden):
     core = type("Core", (), {"splitbrain_hidden": hidden})()
     core.out, core.o = [1], 2
     assert snapshot(core) == {"o": "2"}
+
+
+def test_a_frozendict_has_a_state_row_for_each_key():
+    core = type("Core", (), {})()
+    core.votes, core.leader = frozendict(n1=2), sentinel("NOBODY")
+    core.earlier_votes = core.votes
+    assert snapshot(core) == {"votes['n1']": "2", "earlier_votes['n1']": "2", "leader": "NOBODY"}

@@ -167,3 +167,9 @@ def test_replies_with_huge_numbers_are_compared(tmp_path, total, differs):
     _, _, [file] = changed(tmp_path, *sources)
     made = batch(search_space(RunSpec(system=str(file))), range(2), base=str(tmp_path / "old"))
     assert bool(made.differing) == differs
+
+
+@pytest.mark.parametrize("other", [frozendict(n1=2), frozendict(n1=1, n2=1)])
+def test_states_differ_in_a_frozendict(other):
+    own = SimpleNamespace(votes=frozendict(n1=1))
+    assert list(differing_fields(own, SimpleNamespace(votes=other))) == ["votes"]
