@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -51,7 +51,7 @@ def _address(word: Send | Reply) -> dict[str, str]:
 def _differences(path: str, true: Any, false: Any) -> Iterator[tuple[str, Any, Any]]:
     if isinstance(true, msgspec.Struct) and type(true) is type(false):
         true, false = msgspec.structs.asdict(true), msgspec.structs.asdict(false)
-    if isinstance(true, dict) and isinstance(false, dict) and true.keys() == false.keys():
+    if isinstance(true, Mapping) and isinstance(false, Mapping) and true.keys() == false.keys():
         for name in true:
             yield from _differences(f"{path}.{name}" if path else str(name), true[name], false[name])
     elif isinstance(true, list | tuple) and isinstance(false, list | tuple) and len(true) == len(false):

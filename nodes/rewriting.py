@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from itertools import count
 from typing import Any, TypeVar
 
@@ -76,8 +76,9 @@ def _parts(value: Any, change: Callable[[str, Any], Any]) -> Any:
     if isinstance(value, msgspec.Struct):
         fields = value.__struct_fields__
         return msgspec.structs.replace(value, **{f: change(f, getattr(value, f)) for f in fields})
-    if isinstance(value, dict):
-        return {name: change(str(name), part) for name, part in value.items()}
+    if isinstance(value, Mapping):
+        changed = {name: change(str(name), part) for name, part in value.items()}
+        return changed if isinstance(value, dict) else type(value)(changed)  # type: ignore[call-arg]
     return type(value)(change("", part) for part in value)
 
 
@@ -88,14 +89,14 @@ def _contents(value: Any, *, inside: bool) -> Any:
             return [[*micro[:2], *_contents(micro[2:], inside=True)] for micro in part]
         return _contents(part, inside=inside or name in CONTENT)
 
-    if isinstance(value, msgspec.Struct | dict | list | tuple):
+    if isinstance(value, msgspec.Struct | Mapping | list | tuple):
         return _parts(value, change)
     return _another(value) if inside or isinstance(value, bool) else value
 
 
 def _each(value: Any, change: Change) -> Any:
     """Apply ``change`` to every leaf value in order, skipping the fields in ``FIXED``."""
-    if isinstance(value, msgspec.Struct | dict | list | tuple):
+    if isinstance(value, msgspec.Struct | Mapping | list | tuple):
         return _parts(value, lambda name, part: part if name in FIXED else _each(part, change))
     return change(value)
 

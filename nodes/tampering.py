@@ -7,7 +7,7 @@ field, in case a receiver checks the two only against each other.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from typing import Any, NamedTuple, TypeVar, get_args
@@ -112,7 +112,7 @@ def _forged(value: Any) -> Sequence[Any]:
             return value[::-1], value[:0], None
         case list() | tuple():
             return value[1:], value[:-1], [*value, *value[:1]], value[::-1], ()
-        case dict():
+        case Mapping():
             items = [*value.items()]
             return dict(items[1:]), dict(items[:1]), {f"{key} ": part for key, part in items}, {}
     return None, 0, "0"
@@ -122,7 +122,7 @@ def _fields(value: Any, path: tuple[Any, ...] = (), name: str = "") -> Iterator[
     parts: Iterable[tuple[Any, Any]] = ()
     if isinstance(value, msgspec.Struct):
         parts = msgspec.structs.asdict(value).items()
-    elif isinstance(value, dict):
+    elif isinstance(value, Mapping):
         parts = [(key, part) for key, part in value.items() if path or key not in FIXED]
     elif isinstance(value, list | tuple):
         parts = enumerate(value)
@@ -140,7 +140,7 @@ def _with(value: Any, path: Sequence[Any], new: Any) -> Any:
     key, *rest = path
     if isinstance(value, msgspec.Struct):
         return msgspec.structs.replace(value, **{key: _with(getattr(value, key), rest, new)})
-    copied = dict(value) if isinstance(value, dict) else list(value)
+    copied = dict(value) if isinstance(value, Mapping) else list(value)
     copied[key] = _with(value[key], rest, new)
     return copied
 

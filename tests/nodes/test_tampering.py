@@ -17,6 +17,7 @@ from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from nodes.bft.member import Member, statements
 from nodes.kernel import Message
+from nodes.rewriting import renamed
 from nodes.tampering import tampered
 from tests.sample_size import sized
 
@@ -80,3 +81,13 @@ def test_tendermint_tolerates_tampering():
 def test_short_runs_catch_signatures_that_are_not_checked(monkeypatch):
     monkeypatch.setattr(Member, "_verified_votes", lambda _, certificate: statements(certificate))
     assert any(made.failed for made in islice(tampered_runs(), 30))
+
+
+class Votes(Message, frozen=True, tag="votes"):
+    by_term: frozendict[str, str]
+
+
+def test_lies_reach_into_a_frozendict():
+    true = Votes(frozendict(a="n1", b="n2"))
+    assert Votes(frozendict(a="n2", b="n1")) in (tampered(true, [], Stream(seed)) for seed in range(200))
+    assert renamed(true, "n1", "n3") == Votes(frozendict(a="n3", b="n2"))
