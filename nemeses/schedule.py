@@ -293,10 +293,13 @@ def drawable(family: Family, nodes: int, *, led: bool, tolerates: Collection[str
         if s.weight and not s.by_name and s.nodes_min <= nodes and (led or not s.succession)
         if not s.if_tolerated or f"{family.name}:{s.name}" in tolerates
     ]
-    if not shapes:
-        fewest = min(s.nodes_min for s in family.shapes)
-        raise ValueError(f"nemesis {family.name!r} needs at least {fewest} nodes, got {nodes}")
-    return shapes
+    if shapes:
+        return shapes
+    named = [f"{family.name}:{s.name}" for s in family.shapes if s.by_name and s.nodes_min <= nodes]
+    if named:
+        raise ValueError(f"nemesis {family.name!r}: for this system, name a variant, such as {named[0]}")
+    fewest = min(s.nodes_min for s in family.shapes)
+    raise ValueError(f"nemesis {family.name!r} needs at least {fewest} nodes, got {nodes}")
 
 
 class _PlannedFamily(NamedTuple):

@@ -68,7 +68,7 @@ def _turns(space: SearchSpace) -> Iterator[tuple[str, str]]:
 
 def _run(space: SearchSpace, name: str, workload: str, seed: int) -> RunSpec:
     if space.base.simulated:
-        narrow = replace(space, workloads=[workload], nemesis=[name])
+        narrow = replace(space, workloads=[workload], nemesis=list(space.faults[name]))
         return drawn(narrow, seed)
     if space.turns:
         return service_run(space, [name], seed).spec

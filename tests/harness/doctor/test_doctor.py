@@ -130,6 +130,18 @@ def test_a_protocol_takes_the_flags_of_a_hunt(call):
     assert {"workloads", "replay", "faults"} <= dict(rows(called, "ok")).keys(), called.out
 
 
+def test_a_protocol_without_a_leader_is_ready_for_all_faults_of_a_hunt(call):
+    Path("protocol.py").write_text(projects.CORRECT)
+    called = call("doctor", "--system=protocol.py")
+    assert called.code == 0, called
+    assert "request" in dict(rows(called, "ok"))["faults"]
+
+
+def test_a_type_whose_usual_variants_need_a_leader_suggests_another(call):
+    Path("protocol.py").write_text(projects.CORRECT)
+    refused(call("test", "--system=protocol.py", "--nemesis=request"), "variant", "request:read-back")
+
+
 def test_every_flag_of_a_gate_and_a_hunt_is_accepted():
     app = typer.Typer()
     for command in (doctor_command, gate, hunt):
