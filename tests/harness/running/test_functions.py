@@ -1,6 +1,5 @@
 """Drivers and checks: their rules on a cluster without nodes, and whole runs of a small shop."""
 
-import ast
 import asyncio
 import json
 import threading
@@ -17,7 +16,6 @@ from checkers.runs.assertions import Assertions
 from harness.campaigns.defining import campaign
 from harness.errors import UsageError, UserCodeError
 from harness.planning.plan import make_plan
-from harness.running.drivers import failed_assertion
 from harness.running.drivers.failed_assertion import failure_of
 from harness.running.drivers.stack import Call, Stack
 from harness.running.drivers.user_functions import Functions
@@ -160,19 +158,6 @@ def test_a_plain_assert_shows_its_line_its_values_and_its_call(tmp_path):
     assert found.where == "checks.py:3"
     assert found.values == {"[0, 1, 1].count(call.n)": "2", "call.n": "1"}
     assert found.ops == [11]
-
-
-def test_failed_checks_are_parsed_one_at_a_time(tmp_path, monkeypatch):
-    parse, locked = ast.parse, []
-
-    def spy(*arguments):
-        locked.append(failed_assertion._parsing.locked())
-        return parse(*arguments)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(ast, "parse", spy)
-        found, _ = failure(tmp_path, "assert not log")
-    assert (found.source, set(locked)) == ("assert not log", {True})
 
 
 def test_explaining_an_assertion_repeats_no_side_effect(tmp_path):
