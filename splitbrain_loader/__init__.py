@@ -83,6 +83,7 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     sys.path += [place for place in dict.fromkeys((str(path.parent), str(root))) if place not in sys.path]
     module = ModuleType(f"{PREFIX}{path.stem}_{version}")
     module.__file__, module.__package__ = str(path), ".".join(package)
+    del module.__spec__  # If it is None, Python warns whenever it formats a traceback through the file.
     sys.modules[module.__name__] = module  # dataclasses look it up there
     try:
         _execute(module, path)
