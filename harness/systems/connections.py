@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from typing import TypeVar
 
 from harness.eager import Handover
 from harness.systems.port import UNSERVED, RefusedError
@@ -15,6 +16,7 @@ IDLE_MAX = 32
 CHUNK = 1 << 20
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+T = TypeVar("T")
 
 
 class IncompleteError(Exception):
@@ -88,7 +90,7 @@ class Connections:
             raise
         self._keep(*streams)
 
-    async def exchange[T](self, request: bytes, parse: Callable[[bytes], T]) -> T:
+    async def exchange(self, request: bytes, parse: Callable[[bytes], T]) -> T:
         """Send a request, and return its parsed reply. This is faster than ``one``, and needs no task.
 
         ``parse`` gets all that has arrived, and raises IncompleteError if that is not enough.
@@ -144,7 +146,7 @@ class Connections:
         self._idle.clear()
 
 
-async def _reply[T](reader: _Reader, parse: Callable[[bytes], T]) -> T:
+async def _reply(reader: _Reader, parse: Callable[[bytes], T]) -> T:
     received = b""
     while data := await reader.next_data():
         received += data

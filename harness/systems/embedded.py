@@ -2,7 +2,7 @@
 
 The node is this module, run as a program. It loads the client file, and gives each connection from the harness a
 thread with a ``Client`` of its own. Faults therefore hit the library, and not the harness. Requests and replies
-are JSON lines.
+are JSON lines. The node may run on an older Python (other_python.py).
 """
 
 from __future__ import annotations
@@ -19,13 +19,14 @@ import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
-from harness.systems import maintenance
-from harness.systems.optional_names import keywords_of
+from harness.systems import maintenance, other_python
+from harness.systems.optional_names import keywords_of, workload_names
 from harness.systems.port import (
     CRASH,
     FAILURES,
@@ -40,7 +41,7 @@ from harness.systems.port import (
 from harness.systems.sql.client import MISTAKES
 from harness.systems.user_client import reply
 from splitbrain_io.client_errors import CANNOT_OPEN
-from splitbrain_loader import load
+from splitbrain_loader import UserFileError, load
 
 PORT = 9000
 CONNECT_S = 2.0
@@ -70,6 +71,12 @@ class ClientBugError(Exception):
     """An exception inside the node that the client file has not listed as an unknown outcome."""
 
 
+@cache
+def _workloads() -> list[str]:
+    """Return the workloads' names for the node, whose Python may be unable to import the workloads."""
+    return workload_names()
+
+
 class Remote:
     """The client in the harness: it forwards requests to an embedded ``Client``."""
 
@@ -82,7 +89,7 @@ class Remote:
         self._connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._lines = self._connection.makefile("rb")
         try:
-            self.invoke({"workload": self.workload, "config": dict(self.config)})
+            self.invoke({"workload": self.workload, "config": dict(self.config), "workloads": _workloads()})
         except BaseException:
             self.close()
             raise
@@ -120,10 +127,10 @@ def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
 
     def command(place: Place) -> list[str]:
         old = [place.old_version] if place.old_version else []
-        start = (
-            f"import sys; sys.path[:0] = {[str(ROOT), *old]!r}; from {__name__} import main; main({old!r})"
-        )
-        return [sys.executable, "-c", start, str(path), place.address, str(place.folder)]
+        python = other_python.named_in(place.config, namespace.get("settings", {}))
+        prelude = other_python.PRELUDE if python else f"import sys; sys.path[:0] = {[str(ROOT), *old]!r}"
+        start = f"{prelude}; from {__name__} import main; main({old!r})"
+        return [python or sys.executable, "-c", start, str(path), place.address, str(place.folder)]
 
     return {**namespace, "port": PORT, "command": command, "Client": Remote}
 
@@ -163,7 +170,8 @@ class Library:
             failure = self._failure
             if failure is not None and (failure is not failure_before_waiting or failure.is_recent()):
                 raise RefusedError(UNSERVED, failure.error)
-            keywords = {name: offered[name] for name in keywords_of(self._open_once, 1) if name in offered}
+            asked = keywords_of(self._open_once, 1, offered.get("workloads"))
+            keywords = {name: offered[name] for name in asked if name in offered}
             cpu_before_s = time.process_time()
             try:
                 self._handle = self._open_once(self._handle, **keywords)
@@ -236,7 +244,10 @@ def main(versions: Sequence[str] = ()) -> None:
     """
     sys.path[:0] = [*versions, *filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))]
     file, address, directory = sys.argv[1:]
-    declared = load(file).settings
+    try:
+        declared = load(file).settings
+    except UserFileError as e:
+        sys.exit(f"error: {e}")
     settings = {**declared, "Client": maintenance.client_of(declared)}
     library = Library(declared.get("open_once"), Path(directory))
     stacks = Path(directory).with_name(STACKS_FILE).open("w")

@@ -11,8 +11,6 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from harness.systems.port import Place
 
 
@@ -41,6 +39,8 @@ def _formatted(path: Path, content: Mapping[str, Any]) -> str:
         case ".json":
             return json.dumps(plain, indent=2) + "\n"
         case ".yaml" | ".yml":
+            import yaml  # noqa: PLC0415  an embedded node's Python may lack it
+
             return yaml.safe_dump(plain, sort_keys=False)
         case ".toml":
             return "".join(f"{_toml(key)} = {_toml(value)}\n" for key, value in plain.items())

@@ -19,8 +19,7 @@ from __future__ import annotations
 
 import inspect
 import sys
-from annotationlib import Format
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -64,6 +63,10 @@ class Form(NamedTuple):
 
 def signature_of(function: Callable[..., Any]) -> inspect.Signature:
     """Return a signature without evaluating its annotations, whose names may exist only for a type checker."""
+    if sys.version_info < (3, 14):  # as an embedded node may have; its annotations are already evaluated
+        return inspect.signature(function)
+    from annotationlib import Format  # noqa: PLC0415
+
     return inspect.signature(function, annotation_format=Format.STRING)
 
 
@@ -72,29 +75,39 @@ def hook_keywords(hook: str, function: Callable[..., Any]) -> set[str]:
     return keywords_of(function, len(HOOKS[hook]))
 
 
-def keywords_of(function: Callable[..., Any], positional: int) -> set[str]:
+def keywords_of(
+    function: Callable[..., Any], positional: int, workloads: Collection[str] | None = None
+) -> set[str]:
     """Return the ``HOOK_KEYWORDS`` after so many parameters, except those whose default is not empty."""
     parameters = _parameters(function)[positional:]
     return {
         p.name
         for p in parameters
-        if p.name in HOOK_KEYWORDS and (p.default is p.empty or is_placeholder(p.default))
+        if p.name in HOOK_KEYWORDS and (p.default is p.empty or is_placeholder(p.default, workloads))
     }
 
 
-def is_placeholder(value: Any) -> bool:
-    """Return whether a default only holds the place of what Splitbrain passes: it is empty, or names a workload."""
+def workload_names() -> list[str]:
+    """Return the names and aliases of all workloads."""
     from workloads.registry import ALIASES, names  # noqa: PLC0415  imports every workload
 
+    return [*ALIASES, *names()]
+
+
+def is_placeholder(value: Any, workloads: Collection[str] | None = None) -> bool:
+    """Return whether a default only holds the place of what Splitbrain passes: it is empty, or names a workload.
+
+    A process that cannot import the workloads passes their names.
+    """
     if isinstance(value, str):
-        return not value or value in ALIASES or value in names()
+        return not value or value in (workloads or workload_names())
     return value is None or (isinstance(value, dict | list | tuple) and not value)
 
 
 def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
     try:
         return list(signature_of(function).parameters.values())
-    except TypeError, ValueError:
+    except (TypeError, ValueError):
         return []
 
 
@@ -106,7 +119,7 @@ def _hook(hook: str, release: int) -> Form:
             return False
         try:
             signature_of(value).bind(*names, **dict.fromkeys(hook_keywords(hook, value)))
-        except TypeError, ValueError:
+        except (TypeError, ValueError):
             return False
         return True
 

@@ -19,7 +19,7 @@ from contextlib import suppress
 from contextvars import Context
 from functools import cached_property, partial
 from queue import SimpleQueue
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 from harness.eager import Handover
 from harness.systems.optional_names import is_placeholder
@@ -36,6 +36,7 @@ from harness.systems.port import (
 from harness.systems.wrong_port import PortCheck
 from splitbrain_io.client_errors import CANNOT_OPEN
 
+T = TypeVar("T")
 Outcome = tuple[Any, Exception | None]
 """what a call has returned, and what it has raised"""
 
@@ -64,7 +65,7 @@ NULLABLE_REPLIES = ("read", "dequeue", "claim")
 """requests for which a result of None is an answer: there is no value, or no task"""
 
 
-async def run_in_thread[T](call: Callable[[], T]) -> T:
+async def run_in_thread(call: Callable[[], T]) -> T:
     """Run ``call`` in a daemon thread, and return its result or raise its exception."""
     loop = asyncio.get_running_loop()
     done: Handover[Outcome] = Handover()

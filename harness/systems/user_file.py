@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError, one_line
-from harness.systems import embedded, maintenance, mcp
+from harness.systems import embedded, maintenance, mcp, other_python
 from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
 from harness.systems.port import (
     FAILURES,
@@ -122,7 +122,7 @@ class ClientFileAdapter(Adapter):
         self._unknown_errors = (
             tuple(unknown_errors) if isinstance(unknown_errors, list | tuple) else (unknown_errors,)
         )
-        self.settings = namespace.get("settings", {})
+        self.settings = self._own_settings = namespace.get("settings", {})
         self.promises = namespace.get("promises", Promises())
         self.membership = namespace.get("membership")
         self.tolerates = frozenset(namespace.get("tolerates", ()))
@@ -133,6 +133,18 @@ class ClientFileAdapter(Adapter):
             raise ValueError("nodes: the `groups` determine the number of nodes, so leave it out")
         if self.needs is not None and not self.groups:
             raise ValueError("needs: it has no effect without `groups`")
+
+    def embed(self, file: Path) -> None:
+        """Note that the file's ``Client`` runs inside the node, whose Python a run may therefore name."""
+        self.embedded_file = file
+        self.settings = {other_python.SETTING: other_python.DESCRIPTION, **self._own_settings}
+
+    def _other_python(self, config: Mapping[str, Any]) -> str | None:
+        return other_python.named_in(config, self._own_settings) if self.embedded_file else None
+
+    def check(self, config: Mapping[str, Any]) -> None:
+        super().check(config)
+        self._other_python(config)
 
     def runs(self, *, inside: bool, image: str) -> None:
         is_missing = self._command is None and not (self.groups and all(g.command for g in self.groups))
@@ -174,11 +186,10 @@ class ClientFileAdapter(Adapter):
         """Return the programs that must load the clock library for clock faults to be enabled.
 
         If the user's file neither lists programs nor provides a way to read a member's clock, return ``("",)``. This
-        invalid program name disables clock faults. Our own Python hosts an embedded library or an MCP server.
+        invalid program name disables clock faults. Python hosts an embedded library or an MCP server.
         """
-        del config
         if self.embedded_file or self.clients_start_servers:
-            return sys.executable, *self.programs
+            return self._other_python(config) or sys.executable, *self.programs
         return self.programs or (() if self.tells_clock() else ("",))
 
     def reports_leader(self) -> bool:
@@ -337,7 +348,7 @@ def _of_client(file: UserFile) -> ClientFileAdapter:
     adapter = (SqlAdapter if SqlClient in bases else ClientFileAdapter)(file.path, namespace)
     if embedded.Embedded in bases:
         adapter.default_nodes = namespace.get("nodes", 1)
-        adapter.embedded_file = file.path
+        adapter.embed(file.path)
     return adapter
 
 

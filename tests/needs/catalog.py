@@ -16,6 +16,8 @@ from pathlib import Path
 from tests.needs import privileges
 
 RECIPE = Path(__file__).parents[2] / "compose" / "base-image.sh"
+SYSTEM_PYTHON = "/usr/bin/python3"
+"""the distribution's Python, which is 3.11 on Debian 12"""
 ESSENTIAL = (
     "[ awk base64 basename bash cat chmod chown cmp cp cut date dd df diff dirname du echo env expr false find "
     "flock grep gzip head hostname id ldd ln ls mkdir mkfifo mktemp mv nice nohup nproc nsenter od perl printenv "
@@ -106,6 +108,14 @@ def _login() -> str:
     return "this account cannot log in" if {"nologin", "false"}.intersection(shells) else ""
 
 
+def _older_python() -> str:
+    program = "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"
+    if missing := _file(SYSTEM_PYTHON)():
+        return missing
+    done = subprocess.run([SYSTEM_PYTHON, "-c", program], capture_output=True, check=False)
+    return f"{SYSTEM_PYTHON} is older than 3.11, or lacks python3-venv" if done.returncode else ""
+
+
 def _file(path: str) -> Callable[[], str]:
     return lambda: "" if Path(path).exists() else f"{path} does not exist"
 
@@ -129,6 +139,7 @@ NEEDS = {
     "git": Need(("git",), ("git",)),
     "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),
+    "older-python": Need(packages=("python3",), missing=_older_python),
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
     # A child of the test keeps root's permitted capabilities until it executes a program, so its tracer needs them.
