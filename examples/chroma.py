@@ -1,7 +1,11 @@
 """One Chroma server, which promises that a write is in its write-ahead log before it is acknowledged.
 
-`pip install chromadb` puts `chroma` on the PATH. Each value is stored as an embedding, so reads use the vector
-index. docs/bugs-found.md has the findings.
+Its dependency onnxruntime has no build for Python 3.15, so install it with an older one:
+
+    python3.11 -m venv /tmp/chroma && /tmp/chroma/bin/pip install chromadb
+    export PATH="$PATH:/tmp/chroma/bin"
+
+Each value is stored as an embedding, so reads use the vector index. docs/bugs-found.md has the findings.
 """
 
 from typing import Any

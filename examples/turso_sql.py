@@ -3,8 +3,6 @@
 from pathlib import Path
 from typing import Any
 
-import turso
-
 from splitbrain.adapters import Embedded, SqlClient
 
 settings = {"mode": "the journal mode: wal (default) or mvcc"}
@@ -14,6 +12,8 @@ class Client(SqlClient, Embedded):
     config: dict[str, str]
 
     def connect(self, directory: Path) -> Any:
+        import turso  # noqa: PLC0415  so that the node can run on another Python
+
         db = turso.connect(str(directory / "data.db"), isolation_level=None)
         db.execute(f"PRAGMA journal_mode = {self.config.get('mode', 'wal')}").fetchall()
         db.execute("PRAGMA synchronous = FULL").fetchall()

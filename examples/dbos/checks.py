@@ -1,8 +1,9 @@
 """Drivers and checks for an order service on DBOS Transact 3.9.0.
 
-    pip install 'psycopg[binary]'                            # beside Splitbrain, for these checks
-    pip install --target examples/dbos/vendor dbos==3.9.0    # with Python 3.11; the image copies this directory
+    pip install 'psycopg[binary]'    # beside Splitbrain, for these checks
+    pip install --python-version 3.11 --only-binary :all: --target examples/dbos/vendor dbos==3.9.0
 
+The image has Python 3.11, and copies that directory.
 Where no image registry is reachable, set BASE_IMAGE to a local Debian 12 image that has apt.
 """
 

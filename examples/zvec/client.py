@@ -1,10 +1,14 @@
-"""zvec, an embedded vector database: `pip install zvec` beside Splitbrain. docs/bugs-found.md has the findings."""
+"""zvec, an embedded vector database. docs/bugs-found.md has the findings.
+
+Version 0.8.0 has no build for Python 3.15, so the node runs on an older one, and only the node imports it:
+
+    python3.11 -m venv /tmp/zvec && /tmp/zvec/bin/pip install zvec==0.8.0 msgspec
+    splitbrain hunt --system examples/zvec/client.py --option 'config={python: /tmp/zvec/bin/python}'
+"""
 
 import threading
 from pathlib import Path
 from typing import Any
-
-import zvec
 
 from splitbrain.adapters import Embedded, UnknownError
 
@@ -14,6 +18,8 @@ LOCK = threading.Lock()
 
 
 def open_collection(directory: Path) -> Any:
+    import zvec  # noqa: PLC0415
+
     path = directory / "data"
     if path.exists():
         return zvec.open(str(path))
@@ -33,7 +39,7 @@ __splitbrain__ = {
 
 
 class Client(Embedded):
-    config: dict[str, bool]
+    config: dict[str, Any]
 
     def open(self, collection: Any) -> None:
         self.collection = collection
@@ -42,6 +48,8 @@ class Client(Embedded):
         self.collection.optimize()
 
     def add(self, element: int) -> None:
+        import zvec  # noqa: PLC0415
+
         document = zvec.Doc(id=str(element), fields={"value": element}, vectors={"vector": [element, 1.0]})
         status = self.collection.upsert(document)
         if not status.ok():
