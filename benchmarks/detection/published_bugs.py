@@ -27,8 +27,10 @@ import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
+import tomllib
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from fnmatch import fnmatch
@@ -48,7 +50,7 @@ from harness.diagnosis.identity import Identity
 BUGS = ROOT / "benchmarks" / "published" / "bugs.yaml"
 DIRECTORY = Path(tempfile.gettempdir(), "splitbrain-published")
 SYSTEM_PYTHON = "/usr/bin/python3"
-"""Programs from PyPI are installed with it, because a database's own user may be unable to reach another one."""
+"""Runs systems from PyPI. Old releases have builds for it, the stacks' images have it, and any user can run it."""
 FOUND_SHARE = 0.8
 POLL_S = 0.5
 SEEDS_PER_TRY = 1000
@@ -60,6 +62,9 @@ STACK_MINUTES = 10.0
 class Packages(msgspec.Struct, forbid_unknown_fields=True):
     conda: list[str] = []
     pip: list[str] = []
+    """for ``SYSTEM_PYTHON``"""
+    drivers: list[str] = []
+    """from PyPI, for the harness's Python"""
     npm: list[str] = []
     debian: dict[str, str] = {}
     """program -> its package"""
@@ -106,6 +111,8 @@ class Bug(msgspec.Struct, forbid_unknown_fields=True):
     flags: list[str] = []
     checks: str | None = None
     """the file with the drivers and checks of a Compose stack"""
+    embedded: bool = False
+    """whether the client is ``Embedded``, so that its node must be given the Python with the ``pip`` packages"""
     known: list[KnownFailure] = []
 
 
@@ -152,12 +159,11 @@ def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
             prefix, ("micromamba", "create", "--yes", "--prefix", prefix, "--channel", "conda-forge", *conda)
         )
         environment["PATH"] = f"{prefix / 'bin'}:{environment['PATH']}"
-    if pip := [*bug.install.pip, *version.install.pip]:
-        prefix = _prefix(directory, pip)
-        _once(prefix, (SYSTEM_PYTHON, "-m", "venv", prefix), (prefix / "bin" / "pip", "install", *pip))
-        [libraries] = prefix.glob("lib/python*/site-packages")
-        environment["PATH"] = f"{prefix / 'bin'}:{environment['PATH']}"
-        environment["PYTHONPATH"] = str(libraries)
+    if pip := _pip_packages(bug, version):
+        python = _python_with(SYSTEM_PYTHON, pip, directory)
+        environment["PATH"] = f"{python.parent}:{environment['PATH']}"
+        environment["PYTHON_LIBRARIES"] = str(_site_packages(python))
+    harness_python(bug, version, directory)
     if npm := [*bug.install.npm, *version.install.npm]:
         prefix = _prefix(directory, npm)
         _once(prefix, ("npm", "install", "--ignore-scripts", "--prefix", prefix, *npm))
@@ -166,6 +172,45 @@ def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
         compose = ("docker-compose", "--project-name", "splitbrain-published", "--file", ROOT / bug.system)
         _quietly(*compose, "build", environment=environment)
     return environment
+
+
+def harness_python(bug: Bug, version: Version, directory: Path) -> Path:
+    """Return a Python with this one's packages and the drivers. PYTHONPATH would reach the system's Python too."""
+    drivers = [*bug.install.drivers, *version.install.drivers]
+    if not drivers:
+        return Path(sys.executable)
+    python = _python_with(sys.executable, drivers, directory)
+    inherit = f"import site; site.addsitedir({sysconfig.get_path('purelib')!r})\n"
+    (_site_packages(python) / "harness.pth").write_text(inherit)
+    return python
+
+
+def python_and_config(bug: Bug, version: Version, root: Path, directory: Path) -> tuple[Path, dict[str, Any]]:
+    """Return the Python that runs the harness in ``root``, and the hunt's ``config``."""
+    if not bug.embedded:
+        return harness_python(bug, version, directory), version.config
+    pip = _pip_packages(bug, version)
+    project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
+    if project["requires-python"] == ">=3.11":  # such a release runs the node on its own Python
+        return _python_with(SYSTEM_PYTHON, [*pip, *project["dependencies"]], directory), version.config
+    node_python = _python_with(SYSTEM_PYTHON, pip, directory)
+    return harness_python(bug, version, directory), version.config | {"python": str(node_python)}
+
+
+def _pip_packages(bug: Bug, version: Version) -> list[str]:
+    return [*bug.install.pip, *version.install.pip, *(["msgspec"] if bug.embedded else [])]
+
+
+def _python_with(base: str, packages: Sequence[str], directory: Path) -> Path:
+    """Return the Python of a virtual environment of ``base`` with these packages."""
+    prefix = _prefix(directory, [os.path.realpath(base), *packages])
+    _once(prefix, (base, "-m", "venv", prefix), (prefix / "bin" / "pip", "install", *packages))
+    return prefix / "bin" / "python"
+
+
+def _site_packages(python: Path) -> Path:
+    [found] = python.parents[1].glob("lib/python*/site-packages")
+    return found
 
 
 def _prefix(directory: Path, packages: Sequence[str]) -> Path:
@@ -209,10 +254,11 @@ def hunt(
 ) -> Hunt:
     """Hunt one version with the harness in ``root``. The hunt of a buggy version is interrupted at a symptom."""
     environment = installed(bug, version, options.directory)
+    python, config = python_and_config(bug, version, root, options.directory)
     store = Path(tempfile.mkdtemp(prefix=f"{name}-", dir=options.directory))
     store.chmod(0o755)
     system = ROOT / bug.system if Path(bug.system).suffix else bug.system
-    command = [sys.executable, "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
+    command = [str(python), "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
     minutes = options.minutes or (STACK_MINUTES if bug.checks else DATABASE_MINUTES)
     command += [f"--minutes={minutes}", "--no-shrink", f"--store={store}"]
     if options.seed is not None:
@@ -223,8 +269,8 @@ def hunt(
         command.append(f"--env={options.env}")
     if bug.checks:
         command.append(f"--checks={ROOT / bug.checks}")
-    if version.config:
-        command.append(f"--option=config={json.dumps(version.config)}")
+    if config:
+        command.append(f"--option=config={json.dumps(config)}")
     symptoms = bug.symptoms if version is bug.buggy else []
     began = time.monotonic()
     found_s = None

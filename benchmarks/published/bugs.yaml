@@ -6,7 +6,9 @@
 # `known` lists other defects of both versions (`KnownFailure`). Each also occurs without Splitbrain; those of disks on
 # ext4 and XFS.
 # `install` lists packages from `conda` (conda-forge), `debian` (as program: package), `newer` (a later Debian, as
-# package, release and program), `pip` and `npm`. A stack finds the last two in the variables PYTHONPATH and NODE_PATH.
+# package, release and program), `pip` and `npm`. A stack finds the last two in PYTHON_LIBRARIES and NODE_PATH.
+# `pip` installs for Debian's Python, which becomes `python3` on the PATH, and runs the node if `embedded` is true.
+# What the harness itself imports from PyPI goes under `drivers`.
 # A program must come from Debian, conda-forge or its own makers. A binding may bring the library that it embeds.
 
 postgresql-12.3:
@@ -14,7 +16,7 @@ postgresql-12.3:
   source: https://jepsen.io/analyses/postgresql-12.3
   system: examples/postgresql.py
   symptoms: ["*:G2-item"]
-  install: {pip: ["psycopg[binary]"]}
+  install: {drivers: ["psycopg[binary]"]}
   buggy: {install: {conda: [postgresql=12.3]}}
   fixed: {install: {conda: [postgresql=13.2]}}
 
@@ -23,7 +25,7 @@ mariadb-10.11:
   source: https://jepsen.io/analyses/mysql-8.0.34
   system: examples/mariadb.py
   symptoms: ["list-append:*", "rw-register:*", "bank:*"]
-  install: {pip: [pymysql], debian: {mariadbd: mariadb-server-core, my_print_defaults: mariadb-client-core}}
+  install: {drivers: [pymysql], debian: {mariadbd: mariadb-server-core, my_print_defaults: mariadb-client-core}}
   buggy: {}
   fixed: {config: {flags: --innodb-snapshot-isolation=ON}}
 
@@ -31,6 +33,7 @@ sqlite-3.51.2:
   bug: A checkpoint that races with a reset of the log loses commits
   source: https://sqlite.org/wal.html#walresetbug
   system: benchmarks/published/sqlite_client.py
+  embedded: true
   symptoms: ["set-full:lost", "list-append:*", "rw-register:*", "linearizability:*", "bank:*"]
   buggy: {install: {pip: [apsw==3.51.2.0]}}
   fixed: {install: {pip: [apsw==3.51.3.0]}}
@@ -47,7 +50,7 @@ redis-7.4.0:
   system: benchmarks/published/redis_client.py
   symptoms: ["set-full:lost"]
   flags: [--nodes=1]
-  install: {pip: [redis]}
+  install: {drivers: [redis]}
   buggy: {install: {conda: [redis-server=7.4.0]}}
   fixed: {install: {conda: [redis-server=7.4.7]}}
   known:
@@ -94,7 +97,7 @@ mongodb-w1:
   source: https://aphyr.com/posts/284-jepsen-mongodb
   system: examples/mongodb.py
   symptoms: ["set-full:lost", "linearizability:*"]
-  install: {conda: [mongodb=8.0], pip: [pymongo]}
+  install: {conda: [mongodb=8.0], drivers: [pymongo]}
   buggy: {config: {safe: false}}
   fixed: {config: {safe: true}}
 
@@ -103,7 +106,8 @@ patroni-async:
   source: https://patroni.readthedocs.io/en/latest/replication_modes.html
   system: examples/patroni.py
   symptoms: ["set-full:lost", "linearizability:*"]
-  install: {conda: [postgresql=15], debian: {etcd: etcd-server}, pip: ["patroni[etcd3]", "psycopg[binary]"]}
+  install: {conda: [postgresql=15], debian: {etcd: etcd-server}, pip: ["patroni[etcd3]", "psycopg[binary]"],
+            drivers: ["psycopg[binary]"]}
   buggy: {config: {safe: false}}
   fixed: {config: {safe: true}}
 
@@ -119,6 +123,7 @@ turso-0.8.4:
   bug: In MVCC mode, a crash during a checkpoint leaves a database that does not open
   source: https://github.com/tursodatabase/turso/issues/7480
   system: examples/turso_sql.py
+  embedded: true
   symptoms: ["progress:*", "startup:*"]
   flags: [--nodes=1]
   install: {pip: [pyturso==0.8.4]}
@@ -189,7 +194,7 @@ tarantool-2.6.0:
   source: https://github.com/tarantool/tarantool/issues/5298
   system: benchmarks/published/tarantool_client.py
   symptoms: ["startup:*", "progress:no-progress-after-heal", "progress:dead-node"]
-  install: {debian: {tarantool: tarantool}, pip: [tarantool]}
+  install: {debian: {tarantool: tarantool}, drivers: [tarantool]}
   buggy: {}
 
 garage-2.2.0:
@@ -214,6 +219,7 @@ leveldb-plyvel-1.5.1:
   bug: After a write to the log has failed, later synced writes are acknowledged, and the next recovery drops them
   source: https://github.com/google/leveldb/pull/578
   system: benchmarks/published/leveldb_client.py
+  embedded: true
   symptoms: ["set-full:lost", "linearizability:nonlinearizable"]
   flags: [--nodes=1]
   buggy: {install: {pip: [plyvel==1.5.1]}}
@@ -222,6 +228,7 @@ persist-queue-1.1.0:
   bug: The file with the queue's position is replaced without a sync, so the queue does not open after a power loss
   source: https://github.com/peter-wangxu/persist-queue/issues/180
   system: benchmarks/published/persist_queue_client.py
+  embedded: true
   symptoms: ["progress:no-progress-after-heal", "progress:*-unavailable", "progress:dead-node"]
   flags: [--nodes=1]
   buggy: {install: {pip: [persist-queue==1.1.0]}}
@@ -230,6 +237,7 @@ lancedb-0.24.0:
   bug: Concurrent upserts of a new key do not conflict, so each inserts a row
   source: https://github.com/lancedb/lancedb/issues/2463
   system: benchmarks/published/lancedb_client.py
+  embedded: true
   symptoms: ["linearizability:nonlinearizable"]
   flags: [--nodes=1]
   buggy: {install: {pip: [lancedb==0.24.0]}}

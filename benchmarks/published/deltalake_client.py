@@ -15,7 +15,7 @@ __splitbrain__ = {"workloads": ["bank", "txn-rw-register"]}
 
 
 def command(place: Any) -> list[str]:
-    return [sys.executable, __file__, place.address, str(place.folder)]
+    return ["python3", __file__, place.address, str(place.folder)]
 
 
 def apply(rows: dict[int, int], op: dict[str, Any]) -> Any:

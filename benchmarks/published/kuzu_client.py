@@ -12,7 +12,7 @@ __splitbrain__ = {"workloads": ["register", "g-set"]}
 
 
 def command(place: Any) -> list[str]:
-    return [sys.executable, __file__, place.address, str(place.folder)]
+    return ["python3", __file__, place.address, str(place.folder)]
 
 
 def serve(address: str, folder: str) -> None:

@@ -5,22 +5,22 @@ from pathlib import Path
 from threading import Lock
 from typing import Any
 
-import lancedb
-import pyarrow as pa
-
 from splitbrain.adapters import Embedded
 
 __splitbrain__ = {"workloads": ["register"], "unknown_errors": (RuntimeError,), "maintenance": ["optimize"]}
 
-SCHEMA = pa.schema({"id": pa.int64(), "content": pa.int64()})
 CREATING = Lock()
 
 
 class Client(Embedded):
     def open(self, directory: Path) -> None:
+        import lancedb
+        import pyarrow as pa
+
+        schema = pa.schema({"id": pa.int64(), "content": pa.int64()})
         db = lancedb.connect(directory, read_consistency_interval=timedelta(0))
         with CREATING:
-            db.create_table("registers", schema=SCHEMA, exist_ok=True)
+            db.create_table("registers", schema=schema, exist_ok=True)
         self.table = db.open_table("registers")
 
     def invoke(self, op: dict[str, Any]) -> Any:

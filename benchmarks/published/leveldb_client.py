@@ -1,35 +1,46 @@
 """LevelDB, in the version that the package `plyvel` contains. Every write is synced."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 from threading import Lock
 from typing import Any
 
-import plyvel
-
-from splitbrain.adapters import Embedded
+from splitbrain.adapters import Embedded, UnknownError
 
 requests = {"read", "write", "add"}
-__splitbrain__ = {
-    "workloads": ["register", "g-set"],
-    "unknown_errors": (plyvel.Error,),
-    "maintenance": ["compact"],
-}
+__splitbrain__ = {"workloads": ["register", "g-set"], "maintenance": ["compact"]}
 
 OPENING = Lock()
 
 
+@contextmanager
+def unknown_on_error() -> Iterator[None]:
+    """Stand in for ``unknown_errors``, because only the node can import the library's exceptions."""
+    import plyvel
+
+    try:
+        yield
+    except plyvel.Error as e:
+        raise UnknownError(f"{type(e).__name__}: {e}") from e
+
+
 @cache
-def database(directory: Path) -> plyvel.DB:
+def database(directory: Path) -> Any:
     """Return the handle that all threads share, because LevelDB allows only one."""
+    import plyvel
+
     return plyvel.DB(str(directory), create_if_missing=True)
 
 
 class Client(Embedded):
+    @unknown_on_error()
     def open(self, directory: Path) -> None:
         with OPENING:
             self.db = database(directory)
 
+    @unknown_on_error()
     def invoke(self, op: dict[str, Any]) -> Any:
         match op:
             case {"type": "add", "element": element}:

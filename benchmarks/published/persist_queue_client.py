@@ -6,8 +6,6 @@ from pickle import UnpicklingError
 from threading import Lock
 from typing import Any
 
-from persistqueue import Empty, Queue
-
 from splitbrain.adapters import Embedded
 
 __splitbrain__ = {"workloads": ["queue"], "unknown_errors": (UnpicklingError,)}
@@ -16,8 +14,10 @@ OPENING = Lock()
 
 
 @cache
-def shared_queue(directory: Path) -> Queue:
+def shared_queue(directory: Path) -> Any:
     """Return the queue that all threads share. Its temporary files must be on the same file system."""
+    from persistqueue import Queue
+
     return Queue(str(directory), tempdir=str(directory), autosave=True)
 
 
@@ -27,6 +27,8 @@ class Client(Embedded):
             self.queue = shared_queue(directory)
 
     def invoke(self, op: dict[str, Any]) -> Any:
+        from persistqueue import Empty
+
         if op["type"] == "enqueue":
             self.queue.put(op["value"])
             return None

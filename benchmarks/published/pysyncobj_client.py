@@ -13,7 +13,7 @@ __splitbrain__ = {"workloads": ["register", "g-set"]}
 
 def command(place: Any) -> list[str]:
     peers = [address for address in place.addresses.values() if address != place.address]
-    return [sys.executable, __file__, place.address, str(place.folder), *peers]
+    return ["python3", __file__, place.address, str(place.folder), *peers]
 
 
 def serve(address: str, folder: str, *peers: str) -> None:

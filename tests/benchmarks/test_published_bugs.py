@@ -12,6 +12,7 @@ from benchmarks.detection.published_bugs import (
     _unexplained,
     read_bugs,
 )
+from splitbrain.adapters import Embedded
 from splitbrain_loader import load
 
 BUG = Bug(
@@ -74,6 +75,13 @@ def test_redis_is_excused_only_for_silence_after_a_clock_jump(fault, changes, co
     failure = {"sign": "progress:quorum-unavailable", "requests": ["writes"], "error": "no response in time"}
     run = {"verdict": "invalid", "nemesis": [fault], "identities": [failure | changes]}
     assert bool(_unexplained(run, read_bugs()["redis-7.4.0"])) is counts
+
+
+def test_a_client_without_drivers_loads_without_its_library_and_says_whether_it_is_embedded():
+    for bug in read_bugs().values():
+        if bug.system.endswith(".py") and not bug.install.drivers:
+            client = load(str(ROOT / bug.system)).settings["Client"]
+            assert issubclass(client, Embedded) is bug.embedded, bug.system
 
 
 def test_the_files_of_each_stack_exist():

@@ -16,7 +16,7 @@ services:
     build: {<<: *build, target: python}
     restart: unless-stopped
     command: python3 /app/api.py
-    volumes: [".:/app:ro", "${PYTHONPATH}:/libraries:ro"]
+    volumes: [".:/app:ro", "${PYTHON_LIBRARIES}:/libraries:ro"]
     expose: [8001]
     depends_on: [redis]
 

@@ -6,7 +6,7 @@ x-build: &build
 x-app: &app
   build: {<<: *build, target: python}
   restart: unless-stopped
-  volumes: [".:/app:ro", "${PYTHONPATH}:/libraries:ro"]
+  volumes: [".:/app:ro", "${PYTHON_LIBRARIES}:/libraries:ro"]
   depends_on:
     db: {condition: service_healthy}
 
