@@ -192,6 +192,7 @@ def python_and_config(bug: Bug, version: Version, root: Path, directory: Path) -
     pip = _pip_packages(bug, version)
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
     if project["requires-python"] == ">=3.11":  # such a release runs the node on its own Python
+        _quietly(sys.executable, "setup.py", "egg_info", cwd=root)  # it reads its version from there
         return _python_with(SYSTEM_PYTHON, [*pip, *project["dependencies"]], directory), version.config
     node_python = _python_with(SYSTEM_PYTHON, pip, directory)
     return harness_python(bug, version, directory), version.config | {"python": str(node_python)}
@@ -226,9 +227,9 @@ def _once(prefix: Path, *commands: Sequence[object]) -> None:
         marker.touch()
 
 
-def _quietly(*command: object, environment: dict[str, str] | None = None) -> None:
+def _quietly(*command: object, environment: dict[str, str] | None = None, cwd: Path | None = None) -> None:
     words = [str(word) for word in command]
-    done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
+    done = subprocess.run(words, cwd=cwd, env=environment, capture_output=True, text=True, check=False)
     if done.returncode:
         raise SystemExit(f"{' '.join(words)} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
 
