@@ -119,6 +119,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/systems/compose/project.py",
         "harness/systems/mcp_host.py",
         "harness/systems/nats.py",
+        "harness/systems/other_python.py",
         "harness/vm",
     ),
     "subprocess.Popen": (
