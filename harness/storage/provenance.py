@@ -147,7 +147,7 @@ def system_identity(spec: RunSpec, sut: SystemUnderTest) -> dict[str, Any]:
     if sut.embedded_file is not None:
         from harness.systems.libraries import libraries_of  # noqa: PLC0415 (reads the packages' metadata)
 
-        identity["libraries"] = libraries_of(sut.embedded_file)
+        identity["libraries"] = libraries_of(sut.embedded_file, spec.options.get("config"))
     return identity
 
 

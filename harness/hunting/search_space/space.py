@@ -32,7 +32,7 @@ from harness.hunting.search_space.missing_faults import FaultObstacle
 from harness.limitations import Kind, Limitation
 from harness.planning.maintenance import is_maintenance
 from harness.planning.plan import checked, is_valid, looked_up
-from harness.planning.promises import is_claimed
+from harness.planning.promises import is_claimed, with_fitting_workload
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.skipped_faults import skipped_faults
 from harness.planning.spec import RunSpec
@@ -164,7 +164,7 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
         name for name in candidates if runnable(base, workload=name, nemesis=[])
     ]
     if not served or (base.workload == drivers.NAME and not workload):
-        checked(base)
+        checked(with_fitting_workload(base, (), system))
         if base.workload != drivers.NAME:
             raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
         served = [drivers.NAME]

@@ -76,8 +76,11 @@ def script(text):
 @older
 def test_a_node_runs_on_an_older_python(call, python):
     Path("old").symlink_to(python.parents[1])
-    called = run(call, "old/bin/python", "--workload", "register")
+    client = CLIENT.replace("import only_for_the_node", "import only_for_the_node, pip")
+    called = run(call, "old/bin/python", "--workload", "register", "--store", "store", client=client)
     assert called.code == 0, called
+    pip_version = subprocess.check_output([python, "-m", "pip", "--version"], text=True).split()[1]
+    assert f"pip {pip_version}" in Path("store/latest/run.yaml").read_text()
 
 
 @older
@@ -143,6 +146,11 @@ def test_a_python_that_is_too_old_is_rejected(call):
 @pytest.mark.parametrize("name", ["missing/python", ".", "", 3.11, "true", "false"])
 def test_what_is_no_python_is_rejected(call, name):
     refused(run(call, name), "config.python")
+
+
+def test_a_hunt_names_a_wrong_path_although_the_client_has_no_registers(call):
+    Path("db.py").write_text(OWN_SETTING.replace('"python"', '"snake"'))
+    refused(call("hunt", "--system", "./db.py", "--option", "config={python: missing}"), "config.python")
 
 
 @pytest.mark.needs("faketime")
