@@ -20,9 +20,9 @@ def is_parameter_of_enum(difference):
 
 
 def test_only_the_parameters_of_enums_may_differ():
-    assert is_parameter_of_enum("api: splitbrain.checkers:Topic: parameter value is gone")
-    assert not is_parameter_of_enum("api: splitbrain:run: parameter seed is gone")
-    assert not is_parameter_of_enum("api: splitbrain.checkers:Topic is gone")
+    assert is_parameter_of_enum("api: splitbrain.checkers:Topic: parameter value is gone")  # data
+    assert not is_parameter_of_enum("api: splitbrain:run: parameter seed is gone")  # data
+    assert not is_parameter_of_enum("api: splitbrain.checkers:Topic is gone")  # data
 
 
 @pytest.mark.external
