@@ -184,8 +184,11 @@ deltalake-0.22.3:
   known:
   - defect: files on a local disk are not synced
     fault: "*power-loss*"
-    signs: ["bank:nil-balance", "rw-register:lost-update", "*:G*-realtime", "*:G*-process"]
-    errors: ["*RemoteDisconnected*"]  # a transfer from a lost account
+    signs: ["bank:nil-balance", "rw-register:lost-update", "rw-register:G*"]  # lost commits can form any cycle
+    errors:
+    - "*RemoteDisconnected*"  # a transfer from a lost account
+    - "*Json error*"  # a torn entry of the log
+    - "*read_json receiver*"  # the warnings that follow that error
 
 # Chosen without knowledge of the hunt, and kept from its authors until commit 5f8cd2bc had frozen it.
 
