@@ -88,6 +88,8 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     try:
         _execute(module, path)
         # Unlike ``vars``, ``getattr`` resolves a lazy import.
+        for key in ("SYSTEM", "MODEL"):
+            getattr(module, key, None)
         named = {
             key: getattr(module, key) for key in list(vars(module)) if key in {*BARE_NAMES, DECLARATIONS}
         }

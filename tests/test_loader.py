@@ -13,10 +13,13 @@ import splitbrain_loader
 from checkers import create
 from checkers.models.user_file import from_file as model
 from harness.errors import UsageError
+from harness.planning import functions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
 from harness.storage.provenance import own_files
+from harness.systems.user_client import reply
 from nemeses import registry as nemeses
+from nodes.system_file import system_in
 from splitbrain_loader import BARE_NAMES, UserFileError, load
 from workloads import registry as workloads
 
@@ -106,3 +109,21 @@ def test_a_setting_may_be_imported_lazily(tmp_path: Path) -> None:
     assert load(write(tmp_path / "mine.py", text)).settings == {"port": 1, "recovery_s": 2}
     with pytest.raises(UserFileError, match="absent_module"):
         load(write(tmp_path / "broken.py", "lazy from absent_module import Client"))
+
+
+def test_a_system_may_be_imported_lazily(tmp_path):
+    write(tmp_path / "lazy_protocol.py", "from examples.caspaxos import SYSTEM")
+    assert system_in(write(tmp_path / "entry.py", "lazy from lazy_protocol import SYSTEM")) is not None
+
+
+def test_checks_may_be_imported_lazily_and_declared_in_a_frozendict(tmp_path):
+    write(tmp_path / "lazy_checks.py", "def ok(calls, log): pass\nalways = [ok]")
+    text = "lazy from lazy_checks import always, ok\ndef prepare(stack): pass\n"
+    file = write(tmp_path / "checks.py", text + "__splitbrain__ = frozendict(setup=prepare)")
+    listed = functions._listed_in(file, is_client=False)
+    assert (listed["always"], listed["setup"]) == ([f"{file}:ok"], [f"{file}:prepare"])
+
+
+def test_a_client_may_reply_with_a_frozendict():
+    assert reply("read", frozendict(value=1)) == {"value": 1}
+    assert reply("add", frozendict()) == {}

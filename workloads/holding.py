@@ -66,4 +66,4 @@ def owner(op: Op) -> str:
 
 def fields(value: Any) -> dict[str, Any]:
     """Return the fields that an operation's value adds to its request."""
-    return dict(value) if isinstance(value, dict) else {}
+    return dict(value) if isinstance(value, dict | frozendict) else {}

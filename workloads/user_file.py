@@ -47,7 +47,7 @@ def _value(fields: Mapping[str, Any]) -> Any:
 def _fields(value: Any) -> dict[str, Any]:
     if value is None:
         return {}
-    return dict(value) if isinstance(value, dict) else {"value": value}
+    return dict(value) if isinstance(value, dict | frozendict) else {"value": value}
 
 
 def judges_only(name: str) -> bool:

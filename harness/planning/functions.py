@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from checkers.registry import describe
 from harness.errors import UsageError, as_usage_error, one_line
+from harness.planning.reach import imported
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.versions import is_stack
@@ -67,7 +68,7 @@ def _is_client_file(file: str, spec: RunSpec) -> bool:
 def _declared_setup(file: str, defined: dict[str, Any]) -> object:
     """Return the file's setup functions. A top-level ``setup`` is the file's own, as older files may have one."""
     declared = defined.get(DECLARATIONS)
-    if isinstance(declared, dict) and SETUP in declared:
+    if isinstance(declared, Mapping) and SETUP in declared:
         return [declared[SETUP]] if callable(declared[SETUP]) else declared[SETUP] or []
     if inspect.isfunction(own := defined.get(SETUP)) and list(signature_of(own).parameters) == ["stack"]:
         _warn_if_setup_is_unused(file)
@@ -89,7 +90,7 @@ def _listed_in(file: str, *, is_client: bool) -> dict[str, list[str]]:
     In a client file, ``setup`` is the hook of that name.
     """
     with as_usage_error(UserFileError, "checks: "):
-        defined = vars(module_of(file))
+        defined = {name: imported(value) for name, value in list(vars(module_of(file)).items())}
     listed: dict[str, list[str]] = {}
     setup = [] if is_client else _declared_setup(file, defined)
     for kind in PARAMETERS:

@@ -344,6 +344,7 @@ def _system(source: Path, name: str, version: str) -> System:
     file = source.relative_to(loaded.root)
     try:
         module = loaded.file(source)
+        getattr(module, "SYSTEM", None)  # resolves a lazy import
         found = reduce(getattr, name.split("."), module) if name else only_system(str(file), vars(module))
         if isinstance(found, System):
             return completed(found, loaded.bases())

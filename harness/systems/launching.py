@@ -50,7 +50,7 @@ def _formatted(path: Path, content: Mapping[str, Any]) -> str:
 def _toml(value: Any) -> str:
     if value is None:
         raise ValueError("TOML has no value for None; leave the key out")
-    if isinstance(value, dict):
+    if isinstance(value, Mapping):
         return "{" + ", ".join(f"{_toml(key)} = {_toml(one)}" for key, one in value.items()) + "}"
     if isinstance(value, list):
         return "[" + ", ".join(map(_toml, value)) + "]"

@@ -17,6 +17,7 @@ earlier releases (``Form.release``).
 
 from __future__ import annotations
 
+import builtins
 import inspect
 import sys
 from collections.abc import Callable, Collection, Mapping
@@ -29,6 +30,8 @@ from nodes.description import Membership
 from nodes.promises import Promises
 from splitbrain_loader import BARE_NAMES, DECLARATIONS, SETTINGS, UserFile, instructions
 
+DICTS: tuple[type[Any], ...] = (dict, getattr(builtins, "frozendict", dict))
+"""An embedded node may run on a Python that has no ``frozendict``."""
 HOOKS = {
     "setup": ("members",),
     "ready": ("host", "port"),
@@ -101,7 +104,7 @@ def is_placeholder(value: Any, workloads: Collection[str] | None = None) -> bool
     """
     if isinstance(value, str):
         return not value or value in (workloads or workload_names())
-    return value is None or (isinstance(value, dict | list | tuple) and not value)
+    return value is None or (isinstance(value, (*DICTS, list, tuple)) and not value)
 
 
 def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:

@@ -22,7 +22,7 @@ from queue import SimpleQueue
 from typing import Any, TypeVar, cast
 
 from harness.eager import Handover
-from harness.systems.optional_names import is_placeholder
+from harness.systems.optional_names import DICTS, is_placeholder
 from harness.systems.port import (
     ASKING,
     FAILURES,
@@ -321,8 +321,8 @@ def reply(kind: str, result: Any) -> dict[str, Any]:
     """Make the fields of a reply from the result of a client's ``invoke``. Raises RefusedError, TypeError."""
     if result is False:
         raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} {REJECTED}")
-    if isinstance(result, dict):
-        return result
+    if isinstance(result, DICTS):
+        return result if isinstance(result, dict) else dict(result)
     if kind in REPLY_FIELDS and (kind in NULLABLE_REPLIES or not (result is None or result is True)):
         return {REPLY_FIELDS[kind]: sorted(result) if isinstance(result, set) else result}
     if result is None or result is True:
