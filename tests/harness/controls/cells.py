@@ -216,4 +216,5 @@ def _observation(run: Path) -> Observation:
     if not answers:
         raise UnobservedError(f"the server never answered: {attempts[-1]['error']}")
     log = (node / "stderr.log").read_text(errors="replace")
-    return Observation(answers, log, attempts[-1]["time"] - answers[-1]["time"])
+    failures = [attempt["time"] for attempt in attempts if "error" in attempt]
+    return Observation(answers, log, attempts[-1]["time"] - answers[-1]["time"], failures)

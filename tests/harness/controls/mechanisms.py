@@ -29,6 +29,8 @@ class Observation(NamedTuple):
     log: str
     last_silence_s: float = 0
     """how long the observer went on asking after the last answer"""
+    failures: Sequence[float] = ()
+    """the times of the attempts that got no answer, in order"""
 
     def values(self, name: str) -> list[Any]:
         return [answer[name] for answer in self.answers if name in answer]
@@ -98,8 +100,12 @@ def restored_less(pattern: str, observation: Observation) -> Sign:
     found = re.search(pattern, observation.log)
     if found is None:
         raise UnobservedError("the server's log does not say what it restored")
-    begin, _ = observation.longest_silence()
-    had = max(answer.get("stored", 0) for answer in observation.answers if answer["time"] <= begin)
+    # The restart may be too quick to cause the longest silence, but it breaks the observer's connections.
+    with_data = [answer for answer in observation.answers if answer.get("stored")]
+    breaks = [time for time in observation.failures if with_data and time > with_data[0]["time"]]
+    if not breaks:
+        raise UnobservedError("the server was not seen to stop after it had data")
+    had = max(answer["stored"] for answer in with_data if answer["time"] < breaks[0])
     return Sign(int(found[1]) < 0.75 * had, f"had {had} writes, and logged: {found[0]}")
 
 

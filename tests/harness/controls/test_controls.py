@@ -41,7 +41,14 @@ def reported(name, *values):
 
 
 def restarted(stored, line):
-    return Observation([{"time": time, "stored": stored} for time in AROUND_FAULT], line)
+    return Observation([{"time": time, "stored": stored} for time in AROUND_FAULT], line, failures=[4])
+
+
+def restarted_at_once(line):
+    """The longest silence precedes the first write, and the server has twice as many writes in the end."""
+    counts = {0: 0, 5: 20, 6: 40, 7: 40, 8: 80}
+    answers = [{"time": time, "stored": stored} for time, stored in counts.items()]
+    return Observation(answers, line, failures=[1, 6.5, 9])
 
 
 def logged(line):
@@ -82,6 +89,12 @@ def test_a_claim_must_match_the_sign(took_effect, is_shown, is_reachable, expect
         (DAMAGE, "mariadb", reported("stored", 9, 4), reported("stored", 9, 9)),
         (DAMAGE, "beanstalkd", reported("stored", 9, 4), reported("stored", 9, 9)),
         (DAMAGE, "nats", restarted(40, "Restored 20 messages"), restarted(40, "Restored 39 messages")),
+        (
+            DAMAGE,
+            "nats",
+            restarted_at_once("Restored 20 messages"),
+            restarted_at_once("Restored 39 messages"),
+        ),
         (CLOCK, "redis", reported("clock", 50, 51 + OFFSET_S, 52), reported("clock", 50, 55, 52)),
     ],
 )
