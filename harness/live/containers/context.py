@@ -7,6 +7,7 @@ the ``docker`` command, because the Python SDK finds contexts only if there is a
 from __future__ import annotations
 
 import os
+import ssl
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -16,8 +17,22 @@ import docker
 import docker.errors
 import msgspec
 from docker.tls import TLSConfig
+from requests.adapters import HTTPAdapter
+from urllib3.util import create_urllib3_context
 
 from harness.errors import UsageError, one_line
+
+
+class _DockerVerification(HTTPAdapter):
+    """Verifies the engine's certificate and name as the ``docker`` command does.
+
+    Python also demands extensions that RFC 5280 asks for, and which the certificates of Docker's own guide lack.
+    """
+
+    def init_poolmanager(self, *arguments: Any, **keywords: Any) -> None:
+        context = create_urllib3_context()
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        super().init_poolmanager(*arguments, **keywords, ssl_context=context)
 
 
 class Certificates(TLSConfig):  # type: ignore[misc]  # the SDK has no types
@@ -26,6 +41,8 @@ class Certificates(TLSConfig):  # type: ignore[misc]  # the SDK has no types
     def configure_client(self, client: Any) -> None:
         super().configure_client(client)
         client.trust_env = False
+        if self.verify:
+            client.mount("https://", _DockerVerification())
 
 
 class _Config(msgspec.Struct):
