@@ -9,6 +9,20 @@ import pytest
 
 COMMIT = "c7ec365"
 ENTRY_POINTS = "[splitbrain.systems]\nfleet = fleet.system:SYSTEM\nnotes = fleet.notes:SYSTEM\n"
+SYSTEM_CALLS = """
+import ctypes, os
+
+def posix_spawn(*arguments, spawn=os.posix_spawn, **keywords):
+    try:
+        return spawn(*arguments, **keywords)
+    except NotImplementedError:
+        return spawn(*arguments, **keywords | {"setsid": False, "setpgroup": 0})
+
+os.posix_spawn = posix_spawn
+if not hasattr(os, "memfd_create"):
+    os.memfd_create = lambda name: ctypes.CDLL(None).memfd_create(name.encode(), 1)
+"""
+"""Stands in for two features that early releases need, and that conda-forge's builds of Python lack."""
 
 
 def unpack(tree: Path, commit: str = COMMIT, paths: tuple[str, ...] = ("fleet", "nodes")) -> dict[str, str]:
@@ -22,5 +36,6 @@ def unpack(tree: Path, commit: str = COMMIT, paths: tuple[str, ...] = ("fleet", 
     metadata.mkdir(parents=True)
     (metadata / "METADATA").write_text("Name: splitbrain\nVersion: 0\n")
     (metadata / "entry_points.txt").write_text(ENTRY_POINTS)
+    (tree / "sitecustomize.py").write_text(SYSTEM_CALLS)
     subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
     return {"PYTHONPATH": str(tree), "PYTHONSAFEPATH": "1", "PYTHONDONTWRITEBYTECODE": ""}
