@@ -83,6 +83,14 @@ class Frames:
             counts["missing"] += own[f"sent_frames>{peer}"] - own[f"received_frames>{peer}"]
         return counts
 
+    def is_at_rest(self) -> bool:
+        """Count from now on, and return whether nothing has moved since the last call.
+
+        A frame that is on its way at the beginning would count as missing.
+        """
+        earlier, self._before = self._before, self._counted()
+        return earlier == self._before and not self._before["missing"]
+
     def seen(self) -> dict[str, int]:
         return {name: count - self._before[name] for name, count in self._counted().items()}
 
@@ -106,6 +114,7 @@ def test_nodes_see_from_inside_what_the_proxy_does_to_whole_frames(
     async def main(cluster: LiveCluster) -> None:
         await Client(cluster).patient("n0", type="write", key=1, value=1)
         frames = Frames(cluster)
+        await until(frames.is_at_rest)
         handle = await cluster.shape(LINKS, rule)
         await until(lambda: frames.seen()["altered"] >= FRAMES_MIN)
         await cluster.release(handle)
