@@ -269,7 +269,9 @@ def test_an_embedded_node_prefers_its_version_to_an_installed_copy(tmp_path, mon
     (client := tmp_path / "client.py").write_text("import library")
     monkeypatch.setattr(embedded, "ROOT", tmp_path / "installed")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "build"), prepend=":")
-    command = embedded.client_file(client, {})["command"](Mock(old_version="", address="127.0.0.1"))
+    command = embedded.client_file(client, {})["command"](
+        Mock(config={}, old_version="", address="127.0.0.1")
+    )
     assert subprocess.check_output(command, text=True).split() == ["build"]
 
 
