@@ -1,6 +1,6 @@
 """The same seeds in separate processes, with different hash seeds: the same bytes.
 
-    python .ci/determinism.py [PYTHON...]    compares these Pythons too, each with Splitbrain's dependencies
+    python .ci/determinism.py [PYTHON...]    each with Splitbrain's dependencies; by default, the present one
 
 The runs hold at least 5,000 ops, leader changes and faults that took effect, else their agreement would say little.
 """
