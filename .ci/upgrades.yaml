@@ -11,7 +11,7 @@ defaults:
   interval: 4
   rate: 30
 matrix:
-  upgrade_from: ["c998dac2", "8bc65852"] # 0.6.0 and 0.8.0
+  upgrade_from: ["c998dac2", "5ff703be"] # 0.6.0 and 0.9.0
   nemesis: [["upgrade:rolling", partition], ["upgrade:rollback", kill], ["upgrade:all", power-loss]]
 runs:
   - name: raft

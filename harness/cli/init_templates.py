@@ -119,7 +119,7 @@ baseline: false
 criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed node fail
 """
 
-INSTALLED = "./splitbrain/splitbrain-0.9.0-py3-none-any.whl"
+INSTALLED = "./splitbrain/splitbrain-0.10.0-py3-none-any.whl"
 """a placeholder in the workflow, which is replaced by what pip has to install (harness/cli/installed.py)"""
 
 
