@@ -27,7 +27,7 @@ from harness.planning.subject import Subject
 from harness.planning.timeouts import SET_UP_S, agree_s, agreement_waits, final_reads_ns
 from harness.running.clients.client_threads import Interpreter
 from harness.runtime import Runtime
-from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
+from harness.systems.port import CRASH, TXN_CONFLICT, UNANSWERED, UNAVAILABLE, UNSERVED
 from workloads import crowded_keys
 from workloads.generators import PENDING, Context, Emission, Gen, map_ops, on_threads, script, stagger
 from workloads.generators.base import mark
@@ -37,6 +37,8 @@ from workloads.port import Call, CallError, CallTimeoutError, Workload
 
 PAUSE_S = 0.25
 """Two rounds of final reads, or two attempts at a setup request, are this many seconds apart."""
+TRANSIENT = (UNAVAILABLE, TXN_CONFLICT)
+"""A setup request is retried after these rejections, and whenever its outcome is unknown."""
 FINAL_CLIENTS_OF_QUORUM_READS = 2
 """If each request goes to every node, a short run makes its final reads with this many clients in all."""
 FINAL_CLIENTS_PER_NODE = 4
@@ -143,7 +145,7 @@ async def set_up(
             may_ask_others = is_refusal and (follows_leader or is_late)
             if may_ask_others and await _is_served_by_any(call, others, body):
                 break
-            is_permanent = isinstance(error, CallError) and error.code not in (UNAVAILABLE, CRASH)
+            is_permanent = isinstance(error, CallError) and error.definite and error.code not in TRANSIENT
             if is_late or is_permanent:
                 request = f"`{body['type']}` in the setup of {workload.name}"
                 if isinstance(error, CallError):

@@ -81,6 +81,39 @@ def test_a_rejected_set_up_names_the_node_that_rejected_it() -> None:
         asyncio.run(phase_requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
 
 
+def set_up_after(errors: list[CallError]) -> int:
+    """Set up a counter on a node that first responds with ``errors``, and return the number of requests."""
+    requests = []
+
+    async def call(_node, body):
+        requests.append(body)
+        if len(requests) <= len(errors):
+            raise errors[len(requests) - 1]
+        return {}
+
+    cluster = Clock()
+    cluster.nodes = ("n0",)
+    asyncio.run(phase_requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
+    return len(requests)
+
+
+@pytest.mark.parametrize(
+    ("code", "definite"), [(0, False), (13, False), (1000, False), (11, True), (30, True)]
+)
+def test_a_set_up_request_is_retried_after_an_unknown_outcome_or_a_transient_rejection(code, definite):
+    assert set_up_after([CallError(code, "", definite=definite)] * 2) == 3
+
+
+def test_a_set_up_request_is_not_retried_after_a_permanent_rejection():
+    with pytest.raises(UsageError, match="error 12"):
+        set_up_after([CallError(12, "malformed", definite=True)])
+
+
+def test_a_set_up_whose_outcome_stays_unknown_ends():
+    with pytest.raises(UsageError, match="leader changed"):
+        set_up_after([CallError(0, "leader changed", definite=False)] * 1000)
+
+
 def test_a_paced_generator_keeps_its_rate_and_draws_each_operation_once():
     drawn = []
     operations = map_ops(lambda op: drawn.append(op) or op, register.generator({}))

@@ -111,7 +111,7 @@ class Waiting:
             1,
             "n0 .*`topology`.*error 10: no: topology",
         ),
-        (CallError(0, "n0 exited with status 2: boom", definite=False), 1, "n0 exited with status 2: boom "),
+        (CallError(1, "n0 exited with status 2: boom", definite=True), 1, "n0 exited with status 2: boom "),
         (CallError(11, "not yet", definite=True), 3, None),
         (CallError(11, "never", definite=True), 999, "n0 .*`topology`.*error 11: never"),
         (
