@@ -9,7 +9,9 @@ inputs:
     description: The commit to compare with. The default is what the pull request or merge group was merged into.
     default: ${{ github.event.merge_group.base_sha }}
   install:
-    description: Arguments of `pip install` for what your files import, such as `-e .` or `-r requirements.txt`.
+    description: >-
+      Arguments of `pip install` for what your client, checks or protocol import, such as `-e .` or `-r requirements.txt`.
+      They go into Splitbrain's own virtual environment.
     default: ""
   root:
     description: >-
@@ -20,13 +22,17 @@ inputs:
     description: Your project's directory in the repository.
     default: ""
   python-version:
-    description: The version of Python.
+    description: The version of Python on which Splitbrain runs. The job keeps its own Python.
     default: "3.15"
   artifact:
     description: >-
       The name of the artifact with the reports. Each job of a workflow needs its own. The default is
       `splitbrain-gate`, and `splitbrain-gate-2` for a job's second gate.
     default: ""
+outputs:
+  splitbrain:
+    description: The path of the installed `splitbrain` command, which is not on the job's `PATH`.
+    value: ${{ steps.install.outputs.splitbrain }}
 runs:
   using: composite
   steps:
@@ -61,6 +67,28 @@ runs:
       uses: actions/setup-python@v6
       with:
         python-version: ${{ inputs.python-version }}
+        update-environment: false  # the nodes, the build and later steps keep the job's Python
+    - id: venv
+      name: Make a virtual environment for Splitbrain
+      shell: bash
+      env:
+        PYTHON: ${{ steps.python.outputs.python-path }}
+        VENV: ${{ runner.temp }}/splitbrain-python-${{ steps.python.outputs.python-version }}
+      run: |
+        # Outside the tool cache of GitHub's own machines, as in a container, this Python cannot find its library.
+        libraries=
+        "$PYTHON" -c '' 2> /dev/null || libraries=${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}${PYTHON%/bin/*}/lib
+        mkdir -p "$VENV/commands"
+        for name in python splitbrain; do
+          {
+            echo "#!$BASH"
+            [ -z "$libraries" ] || printf 'export LD_LIBRARY_PATH=%q\n' "$libraries"
+            printf 'exec %q "$@"\n' "$VENV/bin/$name"
+          } > "$VENV/commands/$name"
+          chmod +x "$VENV/commands/$name"
+        done
+        LD_LIBRARY_PATH=${libraries:-${LD_LIBRARY_PATH:-}} "$PYTHON" -m venv "$VENV"
+        echo "commands=$VENV/commands" >> "$GITHUB_OUTPUT"
     - id: wheel
       name: Look for a wheel of an earlier gate in this job
       shell: bash
@@ -80,12 +108,13 @@ runs:
       if: steps.wheel.outputs.found != 'true' && steps.cached.outputs.cache-hit != 'true'
       shell: bash
       env:
+        COMMANDS: ${{ steps.venv.outputs.commands }}
         WHEELS: ${{ steps.wheel.outputs.directory }}
       run: |
         # The build writes into its source directory, which would change the key.
         copy=$(mktemp -d "$RUNNER_TEMP/splitbrain-source.XXXXXX")
         cp -a "$GITHUB_ACTION_PATH/." "$copy"
-        python -m pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$copy"
+        "$COMMANDS/python" -m pip wheel --quiet --no-deps --wheel-dir "$WHEELS" "$copy"
     - uses: actions/cache/save@v5  # now, because a failed job would not save it
       if: steps.wheel.outputs.found != 'true' && steps.cached.outputs.cache-hit != 'true'
       with:
@@ -95,13 +124,17 @@ runs:
       if: steps.source.outputs.root == 'true'
       shell: bash
       run: sudo apt-get update && sudo apt-get install -y fuse3 gcc libc6-dev iproute2 iptables
-    - name: Install Splitbrain
+    - id: install
+      name: Install Splitbrain
       shell: bash
       working-directory: ./${{ inputs.working-directory }}
       env:
         GATE_INSTALL: ${{ inputs.install }}
+        COMMANDS: ${{ steps.venv.outputs.commands }}
         WHEELS: ${{ steps.wheel.outputs.directory }}
-      run: xargs python -m pip install --quiet "$WHEELS"/*.whl <<<"$GATE_INSTALL"
+      run: |
+        xargs "$COMMANDS/python" -m pip install --quiet "$WHEELS"/*.whl <<<"$GATE_INSTALL"
+        echo "splitbrain=$COMMANDS/splitbrain" >> "$GITHUB_OUTPUT"
     - id: gate
       name: Run the gate
       shell: bash
@@ -110,6 +143,7 @@ runs:
         GATE_ARGS: ${{ inputs.args }}
         GATE_BASE: ${{ inputs.base }}
         GATE_ROOT: ${{ steps.source.outputs.root }}
+        GATE_COMMAND: ${{ steps.install.outputs.splitbrain }}
       run: |
         rm -f junit.xml summary.md
         # xargs splits at spaces and honours quotes, but expands nothing.
@@ -118,7 +152,7 @@ runs:
         # The event's base can be older than the commit into which GitHub has merged the pull request.
         base=origin/$GITHUB_BASE_REF
         if [ "$GITHUB_EVENT_NAME" = pull_request ] && [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
-        gate=(splitbrain gate --base "${GATE_BASE:-$base}" "${args[@]}" --junit junit.xml --summary summary.md)
+        gate=("$GATE_COMMAND" gate --base "${GATE_BASE:-$base}" "${args[@]}" --junit junit.xml --summary summary.md)
         sudo=()
         if [ "$GATE_ROOT" = true ]; then
           sudo=(sudo)

@@ -23,6 +23,7 @@ exec env -i PATH={path} HOME=/root "$@"
 """like sudo-rs, it ignores -E"""
 PYTHON = """\
 echo "$*" >> {log}
+if [ "$2" = venv ]; then mkdir -p "$3/bin" && ln -sf "$0" {top}/tools/splitbrain "$3/bin"; fi
 if [ "$3" = wheel ]; then mkdir -p "$7" "$8/build" && touch "$7/splitbrain.whl" "$8/build/$RANDOM"; fi
 """
 REJECTED = re.compile(r'[":<>|*?\r\n]')
@@ -35,17 +36,18 @@ class Runner:
     def __init__(self, top: Path, workspace: Path, **variables: str) -> None:
         self.top, self.workspace = top, workspace
         self.artifacts: dict[str, Path] = {}
+        self.outputs: dict[str, str] = {}
         self.page = top / "page"
         self.log = top / "log"
         """the commands that the stand-ins got"""
         self.printed = ""
-        for name in ("temp", "action", "tools", "system"):
+        for name in ("temp", "action", "tools", "system", "python/bin"):
             (top / name).mkdir(parents=True)
         self.log.touch()
         (top / "action/setup.py").touch()
         path = f"{top}/system:{os.environ['PATH']}"
         self.add_program("tools/sudo", SUDO.format(log=self.log, path=path))
-        self.add_program("tools/python", PYTHON.format(log=self.log))
+        self.add_program("python/bin/python", PYTHON.format(log=self.log, top=top))
         self.add_program("tools/splitbrain", f'exec {sys.executable} -P -m harness.cli "$@"')
         self.add_program("system/apt-get", "")
         self.variables = {
@@ -73,7 +75,10 @@ class Runner:
         """Execute a composite action, and return the exit code of its first failed step."""
         defaults = {name: _expanded(one.get("default", ""), {}) for name, one in action["inputs"].items()}
         values = {f"inputs.{name}": value for name, value in (defaults | inputs).items()}
-        return self.execute(action["runs"]["steps"], values)
+        values["runner.temp"] = self.variables["RUNNER_TEMP"]
+        code = self.execute(action["runs"]["steps"], values)
+        self.outputs = {name: _expanded(one["value"], values) for name, one in action["outputs"].items()}
+        return code
 
     def execute(self, steps: Sequence[Mapping[str, Any]], values: dict[str, str]) -> int:
         self.page.write_text("")
@@ -86,6 +91,8 @@ class Runner:
             if "run" in step:
                 own = self._run(step, values)
                 code = code or own
+            elif step["uses"].startswith("actions/setup-python@"):
+                self._set_up_python(step, values)
             elif step["uses"].startswith("actions/upload-artifact@"):
                 self._upload(*(_expanded(step["with"][key], values) for key in ("name", "path")))
         return code
@@ -120,6 +127,11 @@ class Runner:
             name, _, value = line.partition("=")
             values[f"steps.{step['id']}.outputs.{name}"] = value
         return done.returncode
+
+    def _set_up_python(self, step: Mapping[str, Any], values: dict[str, str]) -> None:
+        values[f"steps.{step.get('id')}.outputs.python-path"] = f"{self.top}/python/bin/python"
+        if step["with"].get("update-environment", True):
+            self.variables["PATH"] = f"{self.top}/python/bin:{self.variables['PATH']}"
 
     def _upload(self, name: str, patterns: str) -> None:
         assert name not in self.artifacts

@@ -154,6 +154,26 @@ def test_root_is_the_default_only_on_githubs_runners(job, runner, root, missing,
     assert ("fuse3" in job.log.read_text()) == is_root
 
 
+def test_the_nodes_and_later_steps_keep_the_python_of_the_job(job):
+    job.add_program("tools/python", "echo own")
+    show = 'python; echo "$PATH ${LD_LIBRARY_PATH-unset}"'
+    job.add_program("tools/splitbrain", f"({show}) > summary.md")
+    assert job.execute([{"run": show}], {}) == 0
+    before = job.printed
+    assert job.use(ACTION, args="-v", install="redis") == 0, job.printed
+    assert job.page.read_text() == before
+    assert job.execute([{"run": show}, {"run": job.outputs["splitbrain"]}], {}) == 0
+    assert job.printed == before
+
+
+def test_a_python_that_cannot_find_its_library_is_told_where_it_is(job):
+    python = job.top / "python/bin/python"
+    needs_library = f"[[ $LD_LIBRARY_PATH = *{job.top}/python/lib ]] || exit 127"
+    job.add_program("python/bin/python", f"{needs_library}\n{python.read_text()}")
+    job.add_program("tools/splitbrain", needs_library)
+    assert job.use(ACTION, args="-v") == 0, job.printed
+
+
 def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
     assert job.use(ACTION, args="-v") == 0
     job.add_program("tools/splitbrain", "exit 254")
