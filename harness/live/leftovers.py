@@ -7,15 +7,20 @@ cleanup can remove the orphans.
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import socket
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
-from harness.live.reaper import start_time
+from harness.live.reaper import all_processes, read_proc, start_time
 
 SCRATCH = "splitbrain-scratch-"
-"""the prefix of temporary folders, before PID-START"""
+"""the prefix of temporary folders, before ``owner_name``"""
+INITIAL_NAMESPACE = 0xEFFFFFFC
+"""the number that Linux gives to its first PID namespace"""
+_OWNER_NAME = re.compile(r"(\d+)-(\d*)(?:-ns(\d+))?(?:-|$)")
 
 
 def owner() -> str:
@@ -23,21 +28,66 @@ def owner() -> str:
     return f"{os.getpid()}:{start_time(os.getpid())}"
 
 
-def gone(who: str, machine: str | None) -> bool:
+def namespace() -> str:
+    """Return the number of this process's PID namespace; empty for the machine's own, which sees all processes."""
+    try:
+        number = Path("/proc/self/ns/pid").stat().st_ino
+    except OSError:
+        return ""
+    return "" if number == INITIAL_NAMESPACE else str(number)
+
+
+def gone(who: str, machine: str | None, its_namespace: str = "") -> bool:
     """Return whether the process with the owner id ``who`` has exited.
 
-    False if that cannot be told: it is on another machine, or one of the two processes has no /proc. Windows and
-    its Linux subsystem share both their name and their Docker engine.
+    False if that cannot be told: it is on another machine or in a PID namespace that this process cannot see, or one
+    of the two processes has no /proc. Windows and its Linux subsystem share both their name and their Docker engine.
     """
     pid, _, started = who.partition(":")
     if machine not in (None, socket.gethostname()) or not start_time(os.getpid()) or who.endswith(":"):
         return False
-    return not pid.isdecimal() or start_time(int(pid)) != started
+    if namespace() not in ("", its_namespace):
+        return False
+    if not pid.isdecimal():
+        return True
+    if start_time(int(pid)) == started or _is_hidden(int(pid)):
+        return False
+    return not any(start_time(other) == started and _own_pid(other) == pid for other in all_processes())
+
+
+def _is_hidden(pid: int) -> bool:
+    """Return whether another user has this process, and /proc does not show it (``hidepid``)."""
+    try:
+        os.kill(pid, 0)
+    except PermissionError:
+        return not start_time(pid)
+    except OSError, OverflowError:
+        pass
+    return False
+
+
+def _own_pid(pid: int) -> str:
+    """Return the id that a process has in its own PID namespace."""
+    with suppress(OSError):
+        if found := re.search(rb"(?m)^NSpid:.*\s(\d+)$", read_proc(pid, "status")):
+            return found[1].decode()
+    return ""
+
+
+def owner_name() -> str:
+    """Return this process's owner id and PID namespace as a part of a name: ``PID-START[-nsNUMBER]``."""
+    return owner().replace(":", "-") + (f"-ns{namespace()}" if namespace() else "")
+
+
+def is_abandoned(name: str) -> bool:
+    """Return whether the process whose ``owner_name`` begins this name has exited."""
+    found = _OWNER_NAME.match(name)
+    return found is not None and gone(f"{found[1]}:{found[2]}", None, found[3] or "")
 
 
 def scratch_prefix() -> str:
     """Return how the names of this process's temporary folders begin."""
-    return f"{SCRATCH}{owner().replace(':', '-')}-"
+    return f"{SCRATCH}{owner_name()}-"
 
 
 class _Scratch(tempfile.TemporaryDirectory[str]):
@@ -62,12 +112,11 @@ def run_scratch() -> tempfile.TemporaryDirectory[str]:
     return folder
 
 
-def sweep_files() -> int:
+def sweep_files(parent: Path | None = None) -> int:
     """Remove temporary folders left by dead harness processes, and return how many were removed."""
     folders = 0
-    for folder in Path(tempfile.gettempdir()).glob(f"{SCRATCH}*"):
-        pid, _, rest = folder.name.removeprefix(SCRATCH).partition("-")
-        if gone(f"{pid}:{rest.partition('-')[0]}", None):
+    for folder in (parent or Path(tempfile.gettempdir())).glob(f"{SCRATCH}*"):
+        if is_abandoned(folder.name.removeprefix(SCRATCH)):
             shutil.rmtree(folder, ignore_errors=True)
             if not folder.exists():
                 folders += 1

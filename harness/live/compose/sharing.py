@@ -19,7 +19,7 @@ import docker.errors
 
 from harness.errors import UsageError
 from harness.live.containers import engine
-from harness.live.leftovers import SCRATCH, gone, scratch_prefix
+from harness.live.leftovers import scratch_prefix, sweep_files
 
 
 @contextmanager
@@ -37,7 +37,7 @@ def shared(client: Any, image: str, labels: Mapping[str, str], wanted: Path) -> 
         other = None
         with suppress(OSError):
             cache.mkdir(parents=True, exist_ok=True)
-            _sweep(cache)
+            sweep_files(cache)
             other = Path(
                 leaving.enter_context(tempfile.TemporaryDirectory(prefix=scratch_prefix(), dir=cache))
             )
@@ -70,13 +70,6 @@ def _trouble(client: Any, image: str, labels: Mapping[str, str], directory: Path
         except docker.errors.APIError as e:
             return " ".join(str(e.explanation).split())
         return "" if path.stat().st_size else "a test write did not arrive"
-
-
-def _sweep(cache: Path) -> None:
-    """Remove the directories of runs that were killed."""
-    for directory in cache.glob(f"{SCRATCH}*"):
-        if gone(":".join(directory.name.removeprefix(SCRATCH).split("-")[:2]), None):
-            shutil.rmtree(directory, ignore_errors=True)
 
 
 def _bring_back(other: Path, wanted: Path) -> None:

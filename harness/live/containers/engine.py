@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
 from functools import cached_property, partial
@@ -27,11 +27,14 @@ from docker.types import IPAMConfig, IPAMPool, Mount
 from harness.errors import UsageError
 from harness.live.containers.context import is_here, where
 from harness.live.containers.forward import Forward
-from harness.live.leftovers import gone, owner, scratch, sweep_files
+from harness.live.leftovers import gone, namespace, owner, scratch, sweep_files
 from harness.live.links.subnets import taken
 
 LABEL = "splitbrain.harness"
 MACHINE = "splitbrain.machine"
+NAMESPACE = "splitbrain.pid-namespace"
+INITIAL = "initial"
+"""that label's value for the machine's own namespace, because a filter cannot ask for an empty value"""
 RUN = "splitbrain.run"
 NODE = "splitbrain.node"
 LENT = "splitbrain.lent"
@@ -146,22 +149,31 @@ async def held(nodes: int, *, removes: bool = True) -> AsyncIterator[Engine]:
 
 
 def labels(**more: str) -> dict[str, str]:
-    return {LABEL: owner(), MACHINE: socket.gethostname(), **more}
+    return {LABEL: owner(), MACHINE: socket.gethostname(), NAMESPACE: namespace() or INITIAL, **more}
+
+
+def own_labels() -> list[str]:
+    """Return the label filter that selects what this process has made."""
+    return [f"{name}={value}" for name, value in labels().items()]
+
+
+def is_orphan(marks: Mapping[str, str]) -> bool:
+    """Return whether the process that made a thing with these labels is known to have exited."""
+    return gone(marks[LABEL], marks.get(MACHINE), marks.get(NAMESPACE, "").removeprefix(INITIAL))
 
 
 def sweep(client: Any) -> Swept:
     """Remove the containers, networks, volumes and temporary folders left by dead harness processes."""
     found = client.containers.list(all=True, filters={"label": LABEL}, ignore_removed=True)
-    orphans = [one for one in found if gone(one.labels[LABEL], one.labels.get(MACHINE))]
+    orphans = [one for one in found if is_orphan(one.labels)]
     _remove_containers(client, orphans)
     networks = 0
     for network in client.networks.list(filters={"label": LABEL}):
-        marks = network.attrs.get("Labels") or {}
-        if gone(marks[LABEL], marks.get(MACHINE)):
+        if is_orphan(network.attrs["Labels"]):
             remove(network.remove)
             networks += 1
     for volume in client.volumes.list(filters={"label": LABEL}):
-        if gone(volume.attrs["Labels"][LABEL], volume.attrs["Labels"].get(MACHINE)):
+        if is_orphan(volume.attrs["Labels"]):
             remove(volume.remove)
     return Swept(len(orphans), networks, sweep_files())
 
@@ -182,7 +194,7 @@ def remove(act: Callable[[], object]) -> None:
 
 def remove_own(client: Any) -> None:
     """Remove the containers and networks that this harness made."""
-    mark = f"{LABEL}={owner()}"
+    mark = own_labels()
     _remove_containers(client, client.containers.list(all=True, filters={"label": mark}, ignore_removed=True))
     for network in client.networks.list(filters={"label": mark}):
         remove(network.remove)

@@ -40,7 +40,6 @@ from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem, mixes_duplicates
 from harness.live.faults.netem import trouble as netem_trouble
 from harness.live.interfaces import PROTOCOL_REMOTE
-from harness.live.leftovers import owner
 from harness.live.links.namespace_proxy import InsideProxies
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import CLIENT, METRICS, TcpChannel
@@ -118,7 +117,7 @@ class Containers:
             await self.proxies.open()
             self.means = {"partition": "proxies", "link": "proxies"}
             return
-        self.firewall = Firewall(self._remotes, self._addresses, PEER)
+        self.firewall = Firewall(self._remotes, self._addresses, dict.fromkeys(self._addresses, PEER))
         self.means = {"partition": "packet filter"}
         if not (self._spec.options.get("latency") or self._subject.may_use(TrafficPort)):
             return
@@ -280,7 +279,7 @@ class Exits:
         self._watched: dict[str, Callable[[int], None]] = {}
         self._events = client.events(
             decode=True,
-            filters={"type": "container", "event": "die", "label": f"{engine.LABEL}={owner()}"},
+            filters={"type": "container", "event": "die", "label": engine.own_labels()},
         )
         threading.Thread(target=self._read, daemon=True, name="splitbrain-exits").start()
 

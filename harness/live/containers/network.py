@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import secrets
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -20,7 +21,7 @@ class RunNetwork:
     """A new network with an address for each node. The constructor and all methods block."""
 
     def __init__(self, client: Any, subject: Subject, folder: Path) -> None:
-        self.name = f"splitbrain-{os.getpid()}-{subject.streams.stream('network').bits() >> 40:06x}"
+        self.name = f"splitbrain-{os.getpid()}-{secrets.token_hex(3)}"
         self.labels = engine.labels(**{engine.RUN: str(folder.absolute())})
         _, prefix = engine.make_network(client, self.name, self.labels)
         self.gateway = f"{prefix}.1"

@@ -1,8 +1,8 @@
 """Network partitions with iptables: each node's machine drops packets from the nodes that are cut off from it.
 
-Each machine has one chain, ``SPLITBRAIN``, to which ``INPUT`` jumps first. Every change replaces the whole chain
-atomically with ``iptables-restore``, on all machines in parallel. A one-way partition has a rule on the receiving
-side only. Nodes that also have IPv6 addresses get the same chain in ``ip6tables``.
+Each node has one chain, by default ``SPLITBRAIN``, to which ``INPUT`` jumps first. Every change replaces the whole
+chain atomically with ``iptables-restore``, on all machines in parallel. A one-way partition has a rule on the
+receiving side only. Nodes that also have IPv6 addresses get the same chain in ``ip6tables``.
 
 The rules' drop counters are the evidence that a partition had an effect.
 """
@@ -29,26 +29,28 @@ NOT_ICMPV6 = " ! -p ipv6-icmp"
 """The kernel's own discovery of neighbours and routers passes, as ARP does. It would count as a dropped message."""
 
 # a rule of the chain as `iptables-save -c` prints it
-_RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([0-9a-f.:]+)\b.* -j DROP")
+_RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN}\S* -s ([0-9a-f.:]+)\b.* -j DROP")
 
 
 class Firewall:
     """The iptables rules that partition the nodes.
 
     ``remotes`` maps each node to a root shell in its network namespace, and ``addresses`` to its IP address, or
-    to several with commas between them. ``ipv6`` has the IPv6 address of each node, if they have any.
+    to several with commas between them. ``ipv6`` has the IPv6 address of each node, if they have any. ``chains``
+    names the chain of each node whose network namespace other runs may use too.
 
-    If ``port`` (the nodes' listening port) is given, only packets to that port are dropped, which allows one-way
-    partitions. This works only if nodes send all messages over connections that they initiated. Without ``port``, TCP
-    acknowledgements are dropped too, so a one-way partition soon stalls both directions.
+    If ``ports`` (each node's listening port) are given, only packets to that port are dropped, which allows one-way
+    partitions. This works only if nodes send all messages over connections that they initiated. Without ``ports``,
+    TCP acknowledgements are dropped too, so a one-way partition soon stalls both directions.
     """
 
     def __init__(
         self,
         remotes: Mapping[str, Remote],
         addresses: Mapping[str, str],
-        port: int | None = None,
+        ports: Mapping[str, int] | None = None,
         ipv6: Mapping[str, str] | None = None,
+        chains: Mapping[str, str] | None = None,
     ) -> None:
         self.remotes = remotes
         self._addresses = addresses
@@ -64,18 +66,21 @@ class Firewall:
         """link -> how many packets were dropped by rules that have been removed by now"""
         self._seen: dict[str, Counter[Link]] = {}
         """receiving node -> link -> how many packets the present rules had dropped when they were last counted"""
-        self._match = "" if port is None else f" -p tcp -m tcp --dport {port}"
+        self._matches = {node: f" -p tcp -m tcp --dport {port}" for node, port in (ports or {}).items()}
+        self._chains = chains or {}
         self._gone: set[str] = set()
         """nodes whose network does not exist now"""
         self._lock = asyncio.Lock()
 
     async def open(self) -> None:
         """Create the iptables chain on every machine. Raises RemoteError."""
-        await self._everywhere(dict.fromkeys(self.remotes, f"{self._chain([])} && {self._jump()}"))
+        await self._everywhere(
+            {node: f"{self._chain(node, [])} && {self._jump(node)}" for node in self.remotes}
+        )
 
     async def close(self) -> None:
         """Remove all rules and chains. Raises RemoteError."""
-        await self._everywhere(dict.fromkeys(self.remotes, CLEAR))
+        await self._everywhere({node: clear(self._chain_name(node)) for node in self.remotes})
 
     async def cut(self, links: Iterable[Link]) -> int:
         """Drop the packets of these links. Returns once all rules are in force, with a handle to undo the cut."""
@@ -95,7 +100,7 @@ class Firewall:
         async with self._lock:
             self._gone.discard(node)
             self._in_force[node] = []
-            script = f"{self._chain(self._wanted()[node])} && {self._jump()}"
+            script = f"{self._chain(node, self._wanted()[node])} && {self._jump(node)}"
             await asyncio.to_thread(checked, self.remotes[node], script, repeatable=True)
             self._in_force[node] = self._wanted()[node]
 
@@ -132,16 +137,21 @@ class Firewall:
         changes = list(lines)
         return " && ".join(restore(tool, changes) for tool in self._tools)
 
-    def _chain(self, sources: Collection[str]) -> str:
+    def _chain_name(self, node: str) -> str:
+        return self._chains.get(node, CHAIN)
+
+    def _chain(self, node: str, sources: Collection[str]) -> str:
         """Return a shell command that replaces the chain's rules with one DROP rule for each of these nodes."""
-        return " && ".join(restore(tool, self._rules(tool, sources)) for tool in self._tools)
+        return " && ".join(restore(tool, self._rules(tool, node, sources)) for tool in self._tools)
 
-    def _rules(self, tool: str, sources: Collection[str]) -> list[str]:
-        addresses, match = (self._addresses, self._match) if tool == IPV4 else (self._ipv6, NOT_ICMPV6)
-        return [f":{CHAIN} - [0:0]", *(f"-A {CHAIN} -s {addresses[node]}{match} -j DROP" for node in sources)]
+    def _rules(self, tool: str, node: str, sources: Collection[str]) -> list[str]:
+        chain, port = self._chain_name(node), self._matches.get(node, "")
+        addresses, match = (self._addresses, port) if tool == IPV4 else (self._ipv6, NOT_ICMPV6)
+        drops = (f"-A {chain} -s {addresses[source]}{match} -j DROP" for source in sources)
+        return [f":{chain} - [0:0]", *drops]
 
-    def _jump(self) -> str:
-        jump = f"INPUT -j {CHAIN}"
+    def _jump(self, node: str) -> str:
+        jump = f"INPUT -j {self._chain_name(node)}"
         each = (f"{{ {tool} -w 5 -C {jump} 2>/dev/null || {tool} -w 5 -I {jump}; }}" for tool in self._tools)
         return " && ".join(each)
 
@@ -152,13 +162,15 @@ class Firewall:
         await self._count(n for n in changed if self._in_force[n])
         for node in changed:
             self._refused.update(self._seen.pop(node, ()))
-        await self._everywhere({node: self._chain(wanted[node]) for node in changed})
+        await self._everywhere({node: self._chain(node, wanted[node]) for node in changed})
         for node in changed:
             self._in_force[node] = wanted[node]
 
     async def _count(self, nodes: Iterable[str]) -> None:
         saved = "; ".join(f"{tool}-save -c -t filter" for tool in self._tools)
-        listing = await self._everywhere(dict.fromkeys(nodes, f"{{ {saved}; }} | grep 'A {CHAIN}' || true"))
+        listing = await self._everywhere(
+            {node: f"{{ {saved}; }} | grep 'A {self._chain_name(node)} ' || true" for node in nodes}
+        )
         for node, text in listing.items():
             if node not in self._gone:
                 seen = self._seen[node] = Counter()
@@ -191,8 +203,9 @@ async def run_on(remotes: Mapping[str, Remote], gone: Container[str], node: str,
         raise
 
 
-CLEAR = (
-    f"while iptables -w 5 -D INPUT -j {CHAIN} 2>/dev/null; do :; done; "
-    f"iptables -w 5 -F {CHAIN} 2>/dev/null; iptables -w 5 -X {CHAIN} 2>/dev/null; true"
-)
-"""removes the chain and all jumps to it, even if only some exist; ``splitbrain cluster sweep`` runs it too"""
+def clear(chain: str) -> str:
+    """Return a shell command that removes a chain and all jumps to it, even if only some exist."""
+    return (
+        f"while iptables -w 5 -D INPUT -j {chain} 2>/dev/null; do :; done; "
+        f"iptables -w 5 -F {chain} 2>/dev/null; iptables -w 5 -X {chain} 2>/dev/null; true"
+    )

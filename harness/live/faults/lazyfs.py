@@ -31,7 +31,7 @@ from harness.errors import one_line
 from harness.live.errors import StartError
 from harness.live.faults.disk_errors import FAILED_SYNC, DiskCounts
 from harness.live.forking import Forked, ForkServer
-from harness.live.reaper import start_time
+from harness.live.leftovers import is_abandoned, owner_name
 from harness.storage.walking import paths_below
 from nemeses.port import DiskTrouble, NodeState
 from splitbrain_loader.names import ROOT
@@ -104,7 +104,7 @@ class Lossy:
                 await self._mount()
 
     async def _mount(self) -> None:
-        source = f"{SOURCE}{os.getpid()}-{start_time(os.getpid())}"
+        source = f"{SOURCE}{owner_name()}"
         places = (self._folder.absolute(), self._folder.absolute().parent / "limbo")
         arguments = [*map(str, places), source, str(self._write_back_s), str(os.getpid())]
         server = self._closing.enter_context(SERVER)
@@ -263,8 +263,7 @@ def sweep(warn: Callable[[str], None] = lambda _: None) -> int:
     """Remove the mounts of dead harness processes and return how many. ``warn`` of each that cannot be removed."""
     removed = 0
     for folder, source in mounts():
-        pid, _, started = source.removeprefix(SOURCE).partition("-")
-        if pid.isdecimal() and start_time(int(pid)) == started:
+        if not is_abandoned(source.removeprefix(SOURCE)):
             continue
         error = _unmount(folder)
         if error and (folder, source) in mounts():  # another process may have removed it first

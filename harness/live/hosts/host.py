@@ -11,18 +11,21 @@ from __future__ import annotations
 
 import base64
 import os
+import posixpath
 import socket
 import tarfile
 import tempfile
 import time
+import zlib
 from pathlib import Path
 from shlex import join, quote
 from typing import NamedTuple
 
 import msgspec
 
-from harness.live.faults.firewall import CLEAR
+from harness.live.faults.firewall import CHAIN, clear
 from harness.live.hosts.feed import BOOT, LOST_S
+from harness.live.leftovers import gone, namespace
 from harness.live.reaper import start_time
 from harness.live.remote.hosts_file import Host
 from harness.live.remote.packages import PROBE
@@ -79,16 +82,18 @@ class Lease(msgspec.Struct, frozen=True):
     pid: int
     start: str
     run: str
+    namespace: str | None = None
+    """the process's PID namespace; None before release 0.10.0, when all runs on a machine shared one chain"""
 
     @classmethod
     def own(cls, run: Path) -> Lease:
         pid = os.getpid()
-        return cls(socket.gethostname(), pid, start_time(pid), str(run.absolute()))
+        return cls(socket.gethostname(), pid, start_time(pid), str(run.absolute()), namespace())
 
     @property
     def dead(self) -> bool:
         """Whether the harness process that holds this lease has exited. Always False on another machine."""
-        return self.machine == socket.gethostname() and start_time(self.pid) != self.start
+        return gone(f"{self.pid}:{self.start}", self.machine, self.namespace or "")
 
 
 class Facts(NamedTuple):
@@ -150,6 +155,8 @@ class Machine:
         self.remote = RetryingRemote(station)
         self.root = RetryingRemote(self._as_root)
         self.run = f"{host.folder}/run"
+        self.chain = f"{CHAIN}-{zlib.crc32(posixpath.normpath(host.folder).encode()):08X}"
+        """the chain of packet filters, which belongs to the run that has locked the folder"""
         self.packages = packages
         self.ahead_ns: int | None = None
         """the monotonic clock of this machine minus the host's, if it was measured for the whole run"""
@@ -206,20 +213,18 @@ class Machine:
             'for r in run run-*; do [ -d "$r" ] && echo "$r $(cat "$r/lease" 2>/dev/null)"; done; true',
             repeatable=True,
         )
-        swept, kept = 0, 0
+        swept = 0
         for line in listing.text.splitlines():
             name, _, text = line.partition(" ")
             try:
-                dead = msgspec.json.decode(text, type=Lease).dead
+                lease = msgspec.json.decode(text, type=Lease)
             except msgspec.MsgspecError:
-                dead = True  # no valid lock file: the run never started
-            if dead or force:
+                lease = None  # no valid lock file: the run never started
+            if lease is None or lease.dead or force:
+                if name == "run":  # first, because the next run may take the chain once the lock is gone
+                    self._clear_filters(CHAIN if lease and lease.namespace is None else self.chain)
                 self._clean(f"{self.host.folder}/{name}")
                 swept += 1
-            else:
-                kept += 1
-        if swept and not kept:
-            self._clear_filters()
         return swept
 
     def hold(self, lease: Lease) -> None:
@@ -371,8 +376,8 @@ class Machine:
     def _clean(self, run: str) -> None:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
-    def _clear_filters(self) -> None:
+    def _clear_filters(self, chain: str) -> None:
         """Remove the harness's packet filters, ignoring errors: a user who cannot remove rules cannot have added
         any.
         """
-        self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
+        self._as_root.run(f"{PATH}; {clear(chain)}", repeatable=True)

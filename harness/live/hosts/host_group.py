@@ -81,11 +81,11 @@ class Fleet:
         self.firewall: Firewall | None = None
         self.means = {"partition": "relays" if found.no_filters else "packet filter"}
         if not found.no_filters:
-            ports = {port for _, port in self._book.values()}
             self.firewall = Firewall(
                 {n: m.root for n, m in self._machines.items()},
                 {n: address for n, (address, _) in self._book.items()},
-                ports.pop() if len(ports) == 1 else None,
+                {n: port for n, (_, port) in self._book.items()},
+                chains={n: m.chain for n, m in self._machines.items()},
             )
 
         self.proxies: Relays | None = None
@@ -242,10 +242,12 @@ async def clustered(
         ThreadPoolExecutor(4 * len(subject.spec.node_names()) + 4)
     )
     fleet = Fleet(subject, folder, found)
+    firewall = None
     try:
         await asyncio.to_thread(fleet.open)
-        if fleet.firewall is not None:
-            await fleet.firewall.open()
+        firewall = fleet.firewall  # until the hosts were reserved, their chains may have been another run's
+        if firewall is not None:
+            await firewall.open()
         if fleet.proxies is not None:
             await fleet.proxies.open()
         members = [fleet.member(name) for name in subject.spec.node_names()]
@@ -254,9 +256,9 @@ async def clustered(
         cluster.spawn(fleet.monitor())
         yield cluster
     finally:
-        if fleet.firewall is not None and not fleet.given_up:
+        if firewall is not None and not fleet.given_up:
             try:
-                await fleet.firewall.close()
+                await firewall.close()
             except RemoteError as e:
                 say_error(str(e))
         await asyncio.to_thread(fleet.close)
