@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.systems.compose import safety
-from harness.systems.compose.project import Project, host_path
+from harness.systems.compose.project import Project, entries_of, host_path
 
 
 def real_source(mount: dict[str, Any]) -> Path:
@@ -39,5 +39,5 @@ def copied(project: Project, *other_versions: Project) -> dict[Path, str]:
 def _guarded_mounts(project: Project) -> Iterator[dict[str, Any]]:
     for name, service in project.services.items():
         if not project.settings.allows(safety.BIND_MOUNTS, name):
-            binds = (mount for mount in service.get("volumes", ()) if mount["type"] == "bind")
+            binds = (mount for mount in entries_of(service, "volumes") if mount["type"] == "bind")
             yield from (mount for mount in binds if not safety.is_socket(host_path(mount["source"])))

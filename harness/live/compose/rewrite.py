@@ -18,7 +18,7 @@ from harness.live.compose.images import Images
 from harness.live.third_party import agent, sdk_output
 from harness.live.third_party.pod import COPIES, ENTRYPOINT
 from harness.systems.compose import safety
-from harness.systems.compose.project import OF_POD, Project, replicas
+from harness.systems.compose.project import OF_POD, Project, entries_of, replicas, with_steps
 
 DROPPED = (
     "ports",
@@ -117,7 +117,11 @@ def rewrite(
             service["network_mode"] = f"service:{pod_of(replica.name)}"
         _detach(project, service, run)
         images.use(replica.service, service)
-        _mount(project, replica, service, copies, run)
+        for step in service.get("pre_start", ()):
+            _confine_step(project, step, service)
+        for container in with_steps(service):
+            _mount(project, replica, container, copies, run)
+        service["volumes"] = [*service.get("volumes", ()), _assertions_mount(replica, run)]
         _hasten(service.get("healthcheck") or {})
         needs = service.get("depends_on", {})
         service["depends_on"] = {r.name: needs[r.service] for r in containers if r.service in needs}
@@ -130,10 +134,10 @@ def rewrite(
 
 def _join_pods(services: dict[str, Any]) -> None:
     """Make a service that shares another's network join that one's pod, which outlasts a replaced container."""
-    for service in services.values():
-        mode = service.get("network_mode", "")
+    for container in (container for service in services.values() for container in with_steps(service)):
+        mode = container.get("network_mode", "")
         while mode.startswith("service:"):
-            service["network_mode"] = mode
+            container["network_mode"] = mode
             mode = services.get(mode.removeprefix("service:"), {}).get("network_mode", "")
 
 
@@ -154,7 +158,7 @@ def _volume(project: Project, name: str, volume: dict[str, Any], run: Private) -
     is_kept = is_outside and all(
         project.settings.allows(safety.EXTERNAL_VOLUMES, user) or safety.is_only_read(mount, volume)
         for user, service in project.services.items()
-        for mount in service.get("volumes", ())
+        for mount in entries_of(service, "volumes")
         if mount.get("source") == name
     )
     if is_kept and volume.get("external"):
@@ -227,6 +231,22 @@ def _detach(project: Project, service: dict[str, Any], run: Private) -> None:
     service["environment"] = {**service.get("environment", {}), sdk_output.VARIABLE: ASSERTIONS}
 
 
+def _confine_step(project: Project, step: dict[str, Any], service: dict[str, Any]) -> None:
+    """Make a ``pre_start`` step inherit the network, labels and logging of its rewritten service.
+
+    Keys are only removed or changed, because before Compose 5.6 a step may have few of them.
+    """
+    if step.get("network_mode", "bridge") in ("bridge", "default"):
+        for key in ("network_mode", "networks", *OF_POD):
+            step.pop(key, None)
+        for key in [key for key in step.get("sysctls", ()) if key.startswith("net.")]:
+            del step["sysctls"][key]
+    for key in (*DROPPED, *([] if safety.reads_labels(project) else ["labels"])):
+        step.pop(key, None)
+    if step.get("pull_policy", "never") != "never":
+        step["pull_policy"] = service["pull_policy"] if step.get("image") == service["image"] else "missing"
+
+
 def _literal(path: object) -> str:
     """Write a path so that Compose finds no variable in it."""
     return str(path).replace("$", "$$")
@@ -252,7 +272,7 @@ def _copy_mounts(copies: Mapping[Path, str]) -> list[dict[str, Any]]:
 def _mount(
     project: Project, replica: Replica, service: dict[str, Any], copies: Mapping[Path, str], run: Private
 ) -> None:
-    mounts = service.setdefault("volumes", [])
+    mounts = service.get("volumes", [])
     for mount in list(mounts):
         volume = project.model.get("volumes", {}).get(mount.get("source")) or {}
         if mount.get("read_only") and safety.is_outside(volume):
@@ -267,8 +287,11 @@ def _mount(
         else:
             mount["read_only"] = True
             mounts += _copies_below(mount, service, copies)
+
+
+def _assertions_mount(replica: Replica, run: Private) -> dict[str, Any]:
     file = _literal(assertions_file(run.shared or run.nodes, replica.node))
-    mounts.append({"type": "bind", "source": file, "target": ASSERTIONS, "bind": {"create_host_path": False}})
+    return {"type": "bind", "source": file, "target": ASSERTIONS, "bind": {"create_host_path": False}}
 
 
 def _part_of_copy(volume: str, part: Path, run: Private) -> dict[str, Any]:

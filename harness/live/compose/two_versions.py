@@ -14,7 +14,7 @@ from harness.live.compose import rewrite
 from harness.live.compose.copies import copied
 from harness.live.compose.rewrite import Private, pod_of
 from harness.systems.compose import safety
-from harness.systems.compose.project import Project
+from harness.systems.compose.project import Project, entries_of
 from harness.systems.compose.upgrade import Upgrade
 from nemeses.types.upgrade import NEW, OLD
 
@@ -96,7 +96,7 @@ def _rename_files(old: dict[str, Any], new: dict[str, Any]) -> None:
         defined = old.get(kind, {})
         differing = [name for name, one in defined.items() if new.get(kind, {}).get(name, one) != one]
         defined |= {f"{name}--old": defined.pop(name) for name in differing}
-        for used in (used for service in old["services"].values() for used in service.get(kind, ())):
+        for used in (used for service in old["services"].values() for used in entries_of(service, kind)):
             if used["source"] in differing:
                 used.setdefault("target", directory + used["source"])
                 used["source"] += "--old"

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from harness.errors import UsageError
 from harness.systems.compose import dockerfile
-from harness.systems.compose.project import Project, host_path
+from harness.systems.compose.project import Project, entries_of, host_path
 
 SERVICE, IMAGE = "service:", "docker-image://"
 """the prefixes of additional contexts"""
@@ -60,7 +60,7 @@ def uses(project: Project, name: str, service: dict[str, Any]) -> Iterator[tuple
     for hook in service.get("pre_start", ()):
         if builder := _builder(project, hook.get("image", "")):
             yield hook, "image", builder
-    for mount in (mount for mount in service.get("volumes", ()) if mount["type"] == "image"):
+    for mount in (mount for mount in entries_of(service, "volumes") if mount["type"] == "image"):
         default = f"{project.model['name']}-{mount['source']}"
         if builder := _builder(project, mount["source"]) or _builder(project, default):
             yield mount, "source", builder

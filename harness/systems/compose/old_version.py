@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError
 from harness.systems.compose import inputs, project
-from harness.systems.compose.project import DEFAULT_NAMES, Project, host_path
+from harness.systems.compose.project import DEFAULT_NAMES, Project, entries_of, host_path
 
 FILE_KINDS = ("configs", "secrets")
 """the top-level sections whose entries a service mounts as files"""
@@ -130,10 +130,10 @@ def relocated(old: Project, trees: Trees, differs: Callable[[Path], object]) -> 
 
 def mounted(model: dict[str, Any], service: dict[str, Any]) -> Iterator[tuple[dict[str, Any], str]]:
     """Yield each mapping and key that names a path which the service mounts, also as a config or a secret."""
-    yield from ((mount, "source") for mount in service.get("volumes", ()) if mount["type"] == "bind")
+    yield from ((mount, "source") for mount in entries_of(service, "volumes") if mount["type"] == "bind")
     yield from ((entry, "file") for entry in used_files(model, service) if "file" in entry)
 
 
 def used_files(model: dict[str, Any], service: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the definitions of a service's configs and secrets."""
-    return [model[kind][used["source"]] for kind in FILE_KINDS for used in service.get(kind, ())]
+    return [model[kind][used["source"]] for kind in FILE_KINDS for used in entries_of(service, kind)]

@@ -97,6 +97,16 @@ def replicas(service: dict[str, Any]) -> int:
     return int(service.get("scale", (service.get("deploy") or {}).get("replicas", 1)))
 
 
+def with_steps(service: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return a service and its ``pre_start`` steps, each of which is a container with mounts and privileges."""
+    return [service, *service.get("pre_start", ())]
+
+
+def entries_of(service: dict[str, Any], key: str) -> list[dict[str, Any]]:
+    """Return the ``volumes``, ``configs`` or ``secrets`` of a service and of its steps."""
+    return [entry for container in with_steps(service) for entry in container.get(key, ())]
+
+
 def host_path(text: str) -> Path:
     """Return the path that a text of the model names. Compose's output has ``$$`` for each ``$``."""
     return Path(text.replace("$$", "$"))

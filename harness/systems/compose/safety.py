@@ -15,6 +15,7 @@ import yaml
 
 from harness.errors import UsageError, nearest
 from harness.systems.compose import builds
+from harness.systems.compose.known_keys import unknown_keys
 from harness.systems.compose.project import Project, host_path
 from splitbrain_io.english import count
 
@@ -84,7 +85,7 @@ def dangers(project: Project) -> list[Danger]:
     return [
         danger
         for name, service in (services | only_built).items()
-        for danger in (*_privileges(name, service), *_mounts(project, name, service))
+        for danger in _of_service(project, name, service)
         if not settings.allows(danger.permission, name)
         if not (settings.isolate and danger.permission in ISOLATED)
     ]
@@ -162,6 +163,20 @@ def reads_labels(project: Project) -> bool:
     return any(map(sees_engine, project.services.values()))
 
 
+def _of_service(project: Project, name: str, service: dict[str, Any]) -> Iterator[Danger]:
+    own = [*_privileges(name, service), *_mounts(project, name, service)]
+    yield from own
+    for step in service.get("pre_start", ()):
+        for danger in (*_privileges(name, step), *_mounts(project, name, step)):
+            if danger not in own:  # a step inherits most keys from its service
+                what, word = f"has a `pre_start` step that {danger.what}", danger.word or danger.path[-1]
+                yield Danger(danger.permission, name, what, ("services", name, "pre_start"), word)
+    for key, *inner in unknown_keys(service):
+        what = f"has the key `{'.'.join((key, *inner))}`, which Splitbrain does not know and so cannot check"
+        word = "" if key == "build" else "".join(inner)
+        yield Danger(PRIVILEGED, name, what, ("services", name, key), word)
+
+
 def _privileges(name: str, service: dict[str, Any]) -> Iterator[Danger]:
     def danger(permission: str, key: str, what: str) -> Danger:
         return Danger(permission, name, what, ("services", name, key))
@@ -175,7 +190,7 @@ def _privileges(name: str, service: dict[str, Any]) -> Iterator[Danger]:
     for key in ("privileged", "devices", "device_cgroup_rules", "use_api_socket", "provider", "models"):
         if service.get(key):
             yield danger(PRIVILEGED, key, f"has `{key}`, which gives it access to this machine")
-    for key in ("build", "pre_start", "post_start"):
+    for key in ("build", "post_start"):
         steps = [service.get(key, {})] if key == "build" else service.get(key, ())
         if any(
             step.get("privileged") or "security.insecure" in step.get("entitlements", ()) for step in steps

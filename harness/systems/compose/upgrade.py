@@ -12,7 +12,7 @@ from harness.errors import UsageError
 from harness.systems.compose import old_version, safety
 from harness.systems.compose.changes import ADDED, REMOVED, Comparison, Listing, changes
 from harness.systems.compose.old_version import Trees
-from harness.systems.compose.project import Project, host_path, replicas
+from harness.systems.compose.project import Project, entries_of, host_path, replicas
 from harness.systems.compose.shared import shared_differences
 
 
@@ -101,7 +101,7 @@ def _check_safety(old: Project, trees: Trees) -> None:
     except UsageError as e:
         raise UsageError(str(e).removeprefix("system: ")) from e
     for name, service in old.services.items():
-        for mount in service.get("volumes", ()) if settings.allows(safety.BIND_MOUNTS, name) else ():
+        for mount in entries_of(service, "volumes") if settings.allows(safety.BIND_MOUNTS, name) else ():
             is_written = mount["type"] == "bind" and not mount.get("read_only")
             if is_written and (path := host_path(mount["source"])).is_relative_to(trees.old):
                 raise UsageError(
