@@ -35,6 +35,7 @@ __splitbrain__ = {
 # a step-down in the middle of a write too, with other codes: such a write may survive.
 REFUSALS = {10107, 13435, 13436}
 UNAVAILABLE = 11  # ask another node; for a `cas`, False would say that the comparison failed
+CONFLICT = 30
 
 
 def command(place: Any) -> list[str]:
@@ -134,7 +135,12 @@ class Client:
                 self.data.update_one({"_id": key}, {"$set": {"value": value}}, upsert=True)
             case {"type": "cas", "key": key, "from": old, "to": new}:
                 result = self.data.update_one({"_id": key, "value": old}, {"$set": {"value": new}})
-                return result.matched_count == 1
+                if result.matched_count == 1:
+                    return True
+                # A deposed primary may have compared a stale value, so confirm the mismatch with a read.
+                if self.single({"type": "read", "key": key}) == old:
+                    raise RefusedError(CONFLICT, "the value has changed since the comparison")
+                return False
         return True
 
     def transact(self, op: Document) -> Any:

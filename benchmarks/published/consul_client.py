@@ -3,7 +3,7 @@
 from base64 import b64decode
 from typing import Any
 
-from splitbrain.adapters import HttpClient, Place, write_config
+from splitbrain.adapters import HttpClient, Place, RefusedError, write_config
 
 port = 8500
 programs = ["consul"]
@@ -47,15 +47,17 @@ class Client(HttpClient):
             case {"type": "write", "key": key, "value": value}:
                 return self.put(f"/v1/kv/register/{key}", value)
             case {"type": "cas", "key": key, "from": old, "to": new}:
-                value, index = self.register(key)
-                return value == old and self.put(f"/v1/kv/register/{key}", new, params={"cas": index})
+                value, index = self.register(key, consistent="")  # the default mode may be stale
+                if value == old and not self.put(f"/v1/kv/register/{key}", new, params={"cas": index}):
+                    raise RefusedError(30, "the key has changed since it was read")
+                return value == old
             case {"type": "read", "key": key}:
                 return self.register(key)[0]
         return [int(name.removeprefix("set/")) for name in self.read("set/", keys="")]
 
-    def register(self, key: int) -> tuple[int | None, int]:
+    def register(self, key: int, **parameters: str) -> tuple[int | None, int]:
         """Return a register's value and the index of its last change."""
-        for entry in self.read(f"register/{key}"):
+        for entry in self.read(f"register/{key}", **parameters):
             return int(b64decode(entry["Value"])), entry["ModifyIndex"]
         return None, 0
 

@@ -35,6 +35,7 @@ from harness.systems.port import (
     KEY_DOES_NOT_EXIST,
     NOT_SUPPORTED,
     PRECONDITION_FAILED,
+    TXN_CONFLICT,
     UNSERVED,
     Adapter,
     Client,
@@ -57,7 +58,7 @@ MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 TICK_MS = 500
 SESSION_MS = 10_000
 FENCE = "/fence"
-REFUSALS: Mapping[int, int] = {Code.NO_NODE: KEY_DOES_NOT_EXIST, Code.BAD_VERSION: PRECONDITION_FAILED}
+REFUSALS: Mapping[int, int] = {Code.NO_NODE: KEY_DOES_NOT_EXIST, Code.BAD_VERSION: TXN_CONFLICT}
 
 CONF = """\
 tickTime={tick_ms}
@@ -149,8 +150,15 @@ class ZooClient:
         return {}
 
     async def cas(self, session: Session, body: dict[str, Any]) -> dict[str, Any]:
-        """Read the znode, compare, and write only if its version is unchanged, which also catches a stale read."""
+        """Read the znode, compare, and write only if its version is unchanged.
+
+        A server's own copy may be stale, so a quorum write precedes the read, whatever the setting ``reads``.
+        """
         key = path(body["key"])
+        try:
+            await self._put(session, FENCE, b"")
+        except ZooError as e:
+            raise RefusedError(UNSERVED, f"before the comparison: {e}") from e
         data, version = await session.get(key)
         if msgspec.json.decode(data) != body["from"]:
             raise RefusedError(PRECONDITION_FAILED, "the current value is not the expected one")
