@@ -59,6 +59,12 @@ REPLICATION_S = Option(
     "is set. The harness allows as long as for the final convergence",
     10.0,
 )
+STRICT_CAS = Option(
+    "strict_cas",
+    BOOLEAN,
+    "whether a `cas` that failed with error 22 or 20 must have found another value; a run turns this on",
+    False,
+)
 UNACKNOWLEDGED_CONVERGE = Option(
     "unacknowledged_converge",
     BOOLEAN,

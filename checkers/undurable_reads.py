@@ -36,12 +36,12 @@ def check_durable(record: Record, check: Callable[[Record], Result], *, is_stric
     if is_strict or result.verdict != "invalid":
         return result
     history = list(record.history)
-    undurable = _undurable_reads(history)
+    undurable = _undurable_reads(history, with_comparisons=bool(shared.STRICT_CAS.value_in(record.options)))
     if not (undurable and _spans_a_fault(result, history)):
         return result
     for read in undurable:
         assert read.end is not None
-        history[read.end] = replace(history[read.end], type="fail", value=read.invoke.value)
+        history[read.end] = replace(history[read.end], type="fail", value=read.invoke.value, error=None)
     relaxed = check(replace(record, history=history))
     counts = {name: count for name, count in result.coverage.items() if name in ("operations", "failed")}
     what = "a read saw a write that was never acknowledged, and that a fault may have taken back"
@@ -62,15 +62,24 @@ def _spans_a_fault(result: Result, history: Sequence[Op]) -> bool:
     return any(start < max(ops) and min(ops) < stop for ops in witnesses for start, stop in spans)
 
 
-def _undurable_reads(history: Sequence[Op]) -> list[Operation]:
+def _undurable_reads(history: Sequence[Op], *, with_comparisons: bool) -> list[Operation]:
+    """Return the reads that may have seen such a write. A failed comparison may have seen any write of its key."""
     ends = (fault.stop.time if fault.stop else math.inf for fault in faults(history) if fault.start)
     healed = max(ends, default=-math.inf)
     found = operations(history)
     unacknowledged: dict[bytes, list[Operation]] = {}
+    first_unacknowledged: dict[bytes, int] = {}
     for write in (one for one in found if one.type == "info"):
         for version in _written(write.invoke):
             unacknowledged.setdefault(canonical(version), []).append(write)
-    return [
+            first_unacknowledged.setdefault(canonical(version[0]), write.begin)
+    comparisons = [
+        cas
+        for cas in (found if with_comparisons else ())
+        if cas.f == "cas" and cas.type == "fail" and cas.invoke.time <= healed
+        if cas.end is not None and cas.end > first_unacknowledged.get(canonical(cas.invoke.key), math.inf)
+    ]
+    return comparisons + [
         read
         for read in found
         if read.completion is not None and read.type == "ok" and read.invoke.time <= healed

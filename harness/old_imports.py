@@ -302,7 +302,6 @@ MOVED = {
     "harness.running.point_tally": "harness.running.faults.crash_point_counts",
     "harness.running.quoted_logs": "harness.running.verdict.startup_log_redaction",
     "harness.running.recovery_wait": "harness.running.ending.recovery_wait",
-    "harness.running.rejected_cas": "harness.running.verdict.rejected_cas",
     "harness.running.request_needs": "harness.running.clients.request_needs",
     "harness.running.requests": "harness.running.clients.phase_requests",
     "harness.running.resource_use": "harness.running.recording.resource_use",

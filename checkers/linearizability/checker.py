@@ -28,10 +28,11 @@ from checkers.declarations import (
 from checkers.history import Op
 from checkers.linearizability.absent_keys import with_absent_keys
 from checkers.linearizability.budget import Budget, effort
-from checkers.linearizability.engine_choice import NAME, judge
+from checkers.linearizability.engine_choice import NAME, WRONGLY_REJECTED, judge
 from checkers.linearizability.engines import engine_named
 from checkers.memory import peak_mb
 from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, user_file
+from checkers.models.model import with_strict_cas
 from checkers.models.prefilled import prefilled
 from checkers.models.returning import MEANINGS, returning
 from checkers.record import Record
@@ -51,6 +52,7 @@ KINDS = {
     "two compare-and-sets of one value": "two compare-and-sets succeeded on what the results imply is one version",
     "compare-and-set that cannot have succeeded": "a compare-and-set succeeded although the other operations "
     "rule out its expected value",
+    WRONGLY_REJECTED: "a compare-and-set was told that the key had another value, although it had the expected one",
     "resurrected value (a write took effect twice)": "a value reappeared after a newer one, as if its write "
     "took effect twice or the newer write was undone",
     "resurrected initial value": "the initial value reappeared after a newer one, as if a write was undone",
@@ -58,6 +60,7 @@ KINDS = {
 }
 TITLES = {
     "stale read": "stale read",
+    WRONGLY_REJECTED: WRONGLY_REJECTED,
     "lost write": "stale read",  # that nobody read a write does not show that the nodes lack it
     "failed write took effect": "dirty read",
     **{declared.name: declared.title for declared in ANOMALIES.types},
@@ -92,6 +95,7 @@ def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
         raise ModelError("the options `initial` and `prefilled` are mutually exclusive; set only one of them")
     start = model.initial
     model = beginning(model, options["initial"]) if options.get("initial", start) != start else model
+    model = with_strict_cas(model) if options.get("strict_cas") else model
     model = returning(model, options.get("returns", {}))
     return prefilled(model) if options.get("prefilled") else model
 
@@ -124,6 +128,7 @@ class Linearizability:
             "operations `append` and `contains`",
             False,
         ),
+        shared.STRICT_CAS,
         Option("returns", RETURNS, 'what each update returns, as in `{"put": "previous"}`'),
         Option("engine", TEXT, "the checking algorithm; by default, the first that can handle the key"),
         undurable_reads.OPTION,
@@ -179,7 +184,7 @@ class Linearizability:
             budget = effort(counted, megabytes)
         forced = self.engine or options.get("engine")
         engines = (str(forced),) if forced is not None else model.engines
-        if model is MODELS["kv"]:
+        if model.name == "kv" and model.roles is not None and model.initial is None:
             return with_absent_keys(record.history, lambda history: judge(history, model, engines, budget))
         return judge(record.history, model, engines, budget)
 

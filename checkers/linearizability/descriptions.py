@@ -13,6 +13,7 @@ from checkers.columns import FAIL, LIST, Column
 from checkers.history import Op
 from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import Role
+from checkers.models.model import REFUSED_CAS
 from checkers.operations import pair
 
 DIGITS = (3, 4, 5, 6, 9)
@@ -175,6 +176,8 @@ class Describer:
             return f"{who} read {self.object}{where}, {span}, and got {brief(operation.ended().value)}."
         if op.f == "write":
             return f"{who} wrote {value(op.value)} to {self.object}{where}, {span}, and the write was acknowledged."
+        if op.f == REFUSED_CAS:
+            return f"{who} tried to {self.deed(operation)}{where}, {span}, and was told that the comparison failed."
         if op.f == "cas":
             old, new = op.value
             got = operation.ended().value
@@ -195,7 +198,7 @@ class Describer:
             return f"read {self.object}"
         if op.f == "write":
             return f"write {value(op.value)} to {self.object}"
-        if op.f == "cas":
+        if op.f in ("cas", REFUSED_CAS):
             return (
                 f"change {self.object} from {value(op.value[0])} to {value(op.value[1])} by compare-and-set"
             )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from importlib import import_module
 from typing import Any, NamedTuple
 
@@ -13,11 +14,12 @@ from checkers.history import Op
 from checkers.linearizability.budget import Budget
 from checkers.linearizability.engines import DECLINED, INVALID, UNKNOWN, Engine, engine_named
 from checkers.linearizability.objects import CRASHED, Objects, grouped
-from checkers.models import Model
+from checkers.models import Model, Role
 from checkers.operations import pair
 from checkers.result import Result
 
 NAME = "linearizability"
+WRONGLY_REJECTED = "wrongly rejected compare-and-set"
 EXPLAINED_KEYS_MAX = 20
 """how many invalid keys get an explanation; the others are only named"""
 
@@ -63,8 +65,19 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
             return Result("valid", NAME, why=why, coverage=coverage)
         why = "no operation succeeded" if total else "the history has no operations"
         return Result("unknown", NAME, why=f"nothing was checked: {why}", coverage=coverage)
-    decided = decide(objects, model, map(engine_named, engines), budget)
-    result = _result(objects, model, decided, coverage, budget)
+    algorithms = list(map(engine_named, engines))
+    rejecting = objects.with_role(Role.MISMATCH)
+    accepted = grouped(ops, replace(model, refusals=None), pairs)[0] if rejecting else objects
+    result = _result(accepted, model, decide(accepted, model, algorithms, budget), coverage, budget)
+    if rejecting and result.verdict == "valid":
+        # Rejected compare-and-sets come last, because another violation would often make them wrong too.
+        earlier, general = coverage["engines"], engine_named("table")
+        fast = (
+            [] if algorithms == [general] else [import_module("checkers.linearizability.rejections").ENGINE]
+        )
+        keys = objects.some(np.array(rejecting))
+        result = _result(keys, model, decide(keys, model, [*fast, general], budget), coverage, budget)
+        coverage["engines"] = earlier | coverage["engines"]
     if result.verdict == "valid" and not shows_anything(objects, model):
         result.verdict = "unknown"
         result.why = (

@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 
 from checkers.formatting import identity
+from checkers.linearizability import rejections
 from checkers.linearizability.budget import UNBOUNDED, Budget
 from checkers.linearizability.descriptions import (
     Describer,
@@ -17,15 +18,21 @@ from checkers.linearizability.descriptions import (
     decode_operations,
     value,
 )
+from checkers.linearizability.engine_choice import WRONGLY_REJECTED
 from checkers.linearizability.engines import Engine
 from checkers.linearizability.objects import CRASHED, Objects
 from checkers.linearizability.register_reasons import Reason, register_reason
 from checkers.linearizability.smallest import Extent, Smallest, smallest
 from checkers.models import Model, Role
+from checkers.models.model import REFUSED_CAS
 from checkers.result import Anomaly
 
 STATES_MAX = 10
 """how many possible states of the object an explanation lists"""
+HOW_TO_REPORT = (
+    "if the system may reject a `cas` although the value matches, report that as a conflict, with error 30; "
+    'in a client file, raise RefusedError(30, "conflict") instead of returning False'
+)
 
 
 def explain(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Anomaly:
@@ -41,13 +48,18 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
         if objects.begin.item(number) > found.position:
             around[at] = decode_operation(objects, number)
     wrong = _culprit(objects, model, found)
+    if engine is rejections.ENGINE:
+        wrong = next(number for number in numbers if objects.end[number] == position)
     it = around[numbers.index(wrong)]
     describer = Describer(objects.key(0), around)
-    if _is_register(objects):
+    if objects.with_role(Role.MISMATCH):  # The key is linearizable without its rejected compare-and-sets.
+        reason = _rejection_reason(it, describer)
+    elif _is_register(objects):
         reason = register_reason(objects, found, wrong, describer)
     else:
         reason = _contents_reason(it, around, found, describer)
-    which = "the operations up to this point" if found.extent == Extent.NEARBY else "these operations"
+    is_excerpt = found.extent == Extent.NEARBY or engine is rejections.ENGINE
+    which = "the operations up to this point" if is_excerpt else "these operations"
     sentences = [
         *(describer.sentence(operation) for operation in around if operation is not it),
         describer.sentence(it),
@@ -71,6 +83,7 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
             "key": objects.key(0),
             "model": model.name,
             "kind": reason.kind,
+            **({"assumption": HOW_TO_REPORT} if reason.kind == WRONGLY_REJECTED else {}),
             "window": [indexes[0], indexes[-1]],
             "op": it.ended().index,
             "first_impossible": int(index[found.position]),
@@ -93,8 +106,14 @@ def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
 
 def _is_register(objects: Objects) -> bool:
     """Return whether the history consists only of plain register operations: reads, writes and compare-and-sets."""
-    unsupported = (Role.OTHER, Role.MISMATCH)
-    return objects.model.roles is not None and not any(objects.with_role(role) for role in unsupported)
+    return objects.model.roles is not None and not objects.with_role(Role.OTHER)
+
+
+def _rejection_reason(it: Operation, describer: Describer) -> Reason:
+    why = "The other operations cannot account for all the failed comparisons."
+    if it.invoke.f == REFUSED_CAS:
+        why = f"{describer.object} was {value(it.invoke.value[0])} throughout that compare-and-set."
+    return Reason(WRONGLY_REJECTED, [why], [f"{HOW_TO_REPORT}."])
 
 
 def _culprit(objects: Objects, model: Model, found: Smallest) -> int:

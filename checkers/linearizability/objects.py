@@ -16,6 +16,7 @@ from checkers.linearizability.effects import Effects, effects_of
 from checkers.models import Model, Role, freeze, is_mismatch
 from checkers.models.model import unknown_operation
 from checkers.operations import Pairs, pair
+from checkers.runs.stats import NO_SUCH_KEY, error_code
 
 CRASHED: Final = 1 << 62
 """``end`` of an operation that may or may not have happened"""
@@ -104,8 +105,11 @@ class Objects:
         )
         part.role_of = self.role_of
         if "effects" in self.__dict__:
-            need, put = self.effects.need[numbers], self.effects.put[numbers]
-            part.effects = self.effects._replace(need=need, put=put)
+            effects = self.effects
+            unlike = None if effects.unlike is None else effects.unlike[numbers]
+            part.effects = effects._replace(
+                need=effects.need[numbers], put=effects.put[numbers], unlike=unlike
+            )
         return part
 
     def some(self, keys: Int64) -> Objects:
@@ -276,9 +280,18 @@ def _refusals(history: History, model: Model, pairs: Pairs) -> tuple[Int32, list
         fs.append(refusal)
         for number in np.flatnonzero((pairs.outcome == FAIL) & (f == code)):
             at = pairs.end[number]
-            if is_mismatch(history.decode(history.error.kind[at], history.error.word[at])):
+            error = history.decode(history.error.kind[at], history.error.word[at])
+            if is_mismatch(error) or _denies_key(model, history, int(pairs.begin[number]), error):
                 renamed[number] = len(fs) - 1
     return renamed, fs
+
+
+def _denies_key(model: Model, history: History, invoked: int, error: Any) -> bool:
+    """Return whether a register's compare-and-set expected a written value, and was told that the key is absent."""
+    if model.roles is None or error_code(error) != NO_SUCH_KEY:
+        return False
+    value = history[invoked].value
+    return isinstance(value, list) and len(value) == 2 and freeze(value[0]) not in (None, model.initial)
 
 
 def _check_functions(objects: Objects, present: Int8) -> None:

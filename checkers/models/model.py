@@ -9,7 +9,7 @@ acceptable.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, IntEnum
 from typing import Any, Final, Literal
 
@@ -163,6 +163,27 @@ def effect(model: Model, f: str, invoked: Any, completed: Any) -> tuple[Any, Any
 
 
 _ENGINES = ("zones", "search")
+REFUSED_CAS = "refused cas"
+"""A model's ``step`` receives a compare-and-set under this name if it found another value."""
+
+
+def with_strict_cas(model: Model) -> Model:
+    """Make a register model check that each failed comparison found another value. Leave other models alone."""
+    if model.refusals or model.roles is None or model.roles.get("cas") != Role.CAS:
+        return model
+
+    def step(state: Any, f: str, invoked: Any, completed: Any, known: bool) -> Any:
+        if f == REFUSED_CAS:
+            return INCONSISTENT if invoked[0] == state else state
+        return model.step(state, f, invoked, completed, known)
+
+    return replace(
+        model,
+        step=step,
+        reads=model.reads | {REFUSED_CAS},
+        roles={**model.roles, REFUSED_CAS: Role.MISMATCH},
+        refusals={"cas": REFUSED_CAS},
+    )
 
 
 def register_model(
@@ -196,9 +217,9 @@ REGISTER = register_model("register", {"read": Role.READ, "write": Role.WRITE})
 CAS_REGISTER = register_model("cas-register", {"read": Role.READ, "write": Role.WRITE, "cas": Role.CAS})
 CAS_REGISTER_STRICT = register_model(
     "cas-register-strict",
-    {**(CAS_REGISTER.roles or {}), "refused cas": Role.MISMATCH},
-    engines=("zones", "table"),
-    refusals={"cas": "refused cas"},
+    {**(CAS_REGISTER.roles or {}), REFUSED_CAS: Role.MISMATCH},
+    engines=(*_ENGINES, "table"),
+    refusals={"cas": REFUSED_CAS},
 )
 
 REGISTERS: dict[str, Model] = {model.name: model for model in (REGISTER, CAS_REGISTER, CAS_REGISTER_STRICT)}

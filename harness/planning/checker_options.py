@@ -43,6 +43,7 @@ def derived_options(planned: Plan) -> dict[str, Any]:
         "answers": not sut.sessions,
         "retries": RETRIES.of(spec),
         "simulated": spec.simulated,
+        "strict_cas": True,
         "read_operations": sorted(planned.workload.reads),
         **_quorum_options(planned),
         **({"exceptions_only": True} if sut.protocol and "startup" not in sut.protocol.monitors else {}),

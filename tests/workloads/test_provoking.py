@@ -65,15 +65,35 @@ class RejectsSomeCas(bugs.Correct):
         return error(PRECONDITION_FAILED, "mismatch") if self._is_due(exchange) else super().answer(exchange)
 
 
+class ReportsConflicts(bugs.Correct):
+    def answer(self, exchange):
+        return error(30, "conflict") if self._is_due(exchange) else super().answer(exchange)
+
+
 def linearizability_of(service, folder, **checker):
     spec = RunSpec(system=SYSTEM, nodes=1, time_limit=1, options={"checker": checker})
     with patch.dict(SYSTEMS, {SYSTEM: system_of(REGISTER, service(services.Store(), "cas"))}):
         return execute(spec, folder, report=False).results[0]
 
 
-def test_a_run_mentions_a_wrong_rejection_and_the_option_that_fails_it(tmp_path):
-    assert not linearizability_of(bugs.Correct, tmp_path / "correct").tolerated
-    result = linearizability_of(RejectsSomeCas, tmp_path / "default")
-    [tolerated] = result.tolerated
-    assert (result.verdict, tolerated.type) == ("valid", "stale-rejection")
-    assert linearizability_of(RejectsSomeCas, tmp_path / "strict", **tolerated.options).verdict == "invalid"
+def test_a_run_fails_for_a_wrong_rejection_unless_it_is_reported_as_a_conflict(tmp_path):
+    assert linearizability_of(bugs.Correct, tmp_path / "correct").verdict == "valid"
+    assert linearizability_of(ReportsConflicts, tmp_path / "conflicts").verdict == "valid"
+    anomaly = linearizability_of(RejectsSomeCas, tmp_path / "wrong").anomalies[0]
+    assert anomaly.data["kind"] == "wrongly rejected compare-and-set"
+    assert "RefusedError(30" in anomaly.facts.assumption
+
+
+def test_a_stored_run_is_checked_with_the_strictness_that_it_had(tmp_path, call):
+    linearizability_of(RejectsSomeCas, tmp_path / "run")
+    history = tmp_path / "run" / "history.jsonl"
+    imported = tmp_path / "history.jsonl"
+    imported.write_bytes(history.read_bytes())
+
+    def exit_code(file):
+        return call("check", str(file), "--checker", "linearizability").code
+
+    assert (exit_code(history), exit_code(imported)) == (1, 0)
+    run_file = tmp_path / "run" / "run.yaml"
+    run_file.write_text(run_file.read_text().replace("strict_cas", "unused"))
+    assert exit_code(history) == 0

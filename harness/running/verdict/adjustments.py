@@ -19,7 +19,6 @@ from harness.running.verdict.client_mistakes import with_type_hint
 from harness.running.verdict.definite_failures import with_failure_hint
 from harness.running.verdict.dropped_output import dropped_output
 from harness.running.verdict.durability_hints import with_durability_assumptions, with_restart_hint
-from harness.running.verdict.rejected_cas import with_rejected_cas
 from harness.running.verdict.startup_log_redaction import with_safe_examples
 from harness.running.verdict.storm_results import storm_results
 from harness.running.verdict.unused_versions import unused_versions
@@ -84,12 +83,6 @@ def _hint_at_wrong_types(results: list[Result], run: CheckedRun) -> list[Result]
     return [with_type_hint(result, run.ops) for result in results]
 
 
-def _mention_rejected_cas(results: list[Result], run: CheckedRun) -> list[Result]:
-    if run.directory is None:
-        return results
-    return [with_rejected_cas(result, run.input_of(result.checker)) for result in results]
-
-
 def _redact_quoted_logs(results: list[Result], run: CheckedRun) -> list[Result]:
     if run.directory is None:
         return results
@@ -136,7 +129,6 @@ ADJUSTMENTS = (
     _hint_at_wrong_failures,
     _hint_at_wrong_types,
     # The redaction covers the remarks that the steps above have added.
-    _mention_rejected_cas,
     _redact_quoted_logs,
     # These results are not about the run's history, so they come after the steps that consult it.
     _append_results_from_outside_the_history,

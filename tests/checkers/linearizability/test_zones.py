@@ -298,10 +298,10 @@ def test_a_refused_cas_constrains_the_strict_model_only():
         assert check(ops, "cas-register").verdict == "valid"
     ops[3].error = [22, "no match"]
     (anomaly,) = check(ops, "cas-register-strict").anomalies
-    assert (anomaly.op_indexes, anomaly.data["states"]) == ([0, 1, 2, 3], [1])
+    assert anomaly.op_indexes == [0, 1, 2, 3]
     ops[2].value = ops[3].value = [5, 2]
     assert check(ops, "cas-register-strict").verdict == "valid"
-    assert check(ops, "cas-register-strict").coverage["engines"] == {"table": 1}
+    assert check(ops, "cas-register-strict").coverage["engines"] == {"zones": 1, "rejections": 1}
 
 
 @pytest.mark.parametrize("seed", range(3))
