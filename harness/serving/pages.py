@@ -47,8 +47,8 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
         "more_campaigns": prose.count(hidden, "more campaign") if hidden else "",
         "matches": _matches(view, found, first),
         "rows": [_row(root, row) for row in shown],
-        "newer": f"/?{urlencode({**parameters, 'from': max(0, first - ROWS)})}" if first else "",
-        "older": f"/?{urlencode({**parameters, 'from': first + ROWS})}"
+        "newer": f"./?{urlencode({**parameters, 'from': max(0, first - ROWS)})}" if first else "",
+        "older": f"./?{urlencode({**parameters, 'from': first + ROWS})}"
         if len(found.runs) > first + ROWS
         else "",
     }
@@ -141,6 +141,7 @@ def _row(root: Path, row: Row) -> dict[str, Any]:
         "tag": "expected" if is_expected_failure else row.verdict or "unknown",
         "link": _quoted(row.folder),
         "report": (root / row.folder / PAGE).is_file(),
+        "is_stored": (root / row.folder).is_dir(),
         "meaning": row.meaning or declared.of_signature(row.sign).meaning or row.sign,
         "why": row.why,
         "system": row.system,
@@ -159,13 +160,14 @@ def folder(root: Path, path: Path) -> str:
     row = of_folder(path, str(name), "") if is_run else None
     shown = {} if row is None else _row(root, row)
     facts = [(head, shown[key]) for head, key in _FACTS if row is not None]
+    top = "../" * (len(name.parts) + 1)
     smallest = f"{SHRUNK}/{PAGE}"
     return assets.render(
         "store_directory.html.j2",
         (),
         name=_readable(str(name)),
         above=[
-            (_readable(part), f"/store/{_quoted('/'.join(name.parts[: n + 1]))}/")
+            (_readable(part), f"{top}store/{_quoted('/'.join(name.parts[: n + 1]))}/")
             for n, part in enumerate(name.parts)
         ],
         row=shown,
@@ -173,7 +175,8 @@ def folder(root: Path, path: Path) -> str:
         replay=shlex.join(["splitbrain", "replay", _readable(str(path))]),
         report=(path / PAGE).is_file(),
         smallest=smallest if (path / smallest).is_file() else "",
-        zip=f"/zip/{_quoted(str(name))}.zip",
+        top=top,
+        zip=f"{top}zip/{_quoted(str(name))}.zip",
         files=_files(path),
     )
 

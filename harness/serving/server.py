@@ -2,12 +2,16 @@
 
 It listens only on loopback, and rejects non-local ``Host`` headers to prevent DNS rebinding. Only reports are served
 as HTML; files written by the system under test are served as plain text.
+
+Every address begins with a random token, and the pages' links are relative. A cookie would not do, because browsers
+send it to all ports of a host, and so to other users' servers.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import secrets
 import sys
 from codecs import getincrementaldecoder
 from collections.abc import Callable
@@ -57,8 +61,9 @@ class Server(ThreadingHTTPServer):
 
     def __init__(self, root: Path, port: int) -> None:
         self.catalogue = Catalogue(root)
+        self.token = secrets.token_hex(16)
         try:
-            super().__init__((ADDRESS, port), partial(Handler, root, self.catalogue))
+            super().__init__((ADDRESS, port), partial(Handler, root, self.catalogue, self.token))
         except OSError as e:
             raise UsageError(
                 f"--port: {port}: {(e.strerror or str(e)).lower()}; use --port 0 to pick a free port"
@@ -67,7 +72,7 @@ class Server(ThreadingHTTPServer):
 
     @property
     def url(self) -> str:
-        return f"http://{ADDRESS}:{self.server_address[1]}/"
+        return f"http://{ADDRESS}:{self.server_address[1]}/{self.token}/"
 
     def server_close(self) -> None:
         super().server_close()
@@ -104,9 +109,10 @@ class Handler(BaseHTTPRequestHandler):
     sys_version = ""
     timeout = 60
 
-    def __init__(self, root: Path, catalogue: Catalogue, *arguments: Any) -> None:
+    def __init__(self, root: Path, catalogue: Catalogue, token: str, *arguments: Any) -> None:
         self._root = root
         self._catalogue = catalogue
+        self._token = token
         super().__init__(*arguments)
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 (the base class names it so)
@@ -123,8 +129,15 @@ class Handler(BaseHTTPRequestHandler):
             )
             return
         asked = urlsplit(self.path)
+        token, slash, path = asked.path.lstrip("/").partition("/")
+        if not secrets.compare_digest(token.encode(), self._token.encode()):
+            self._refuse(HTTPStatus.FORBIDDEN, "Open the whole address that `splitbrain serve` has printed.")
+            return
+        if not slash:
+            self._redirect("/")
+            return
         values = dict(parse_qsl(asked.query))
-        place, _, name = asked.path.lstrip("/").partition("/")
+        place, _, name = path.partition("/")
         answers: dict[str, Callable[[], None]] = {
             "": lambda: self._list(values),
             "store": lambda: self._open(unquote(name, errors="surrogateescape")),
@@ -227,14 +240,16 @@ class Handler(BaseHTTPRequestHandler):
         except UsageError as e:
             self._refuse(HTTPStatus.BAD_REQUEST, f"{e}.")
             return
-        links = [f"/?campaign={quote(name)}" for name, _, _ in names]
+        links = [f"./?campaign={quote(name)}" for name, _, _ in names]
         self._page(comparison_page(found, (links[0], links[1])), HTML)
 
     def _missing(self) -> None:
         self._refuse(HTTPStatus.NOT_FOUND, "The store has no such file.")
 
     def _redirect(self, to: str) -> None:
-        self._begin(HTTPStatus.MOVED_PERMANENTLY, TEXT, {"Location": to, "Content-Length": "0"})
+        self._begin(
+            HTTPStatus.MOVED_PERMANENTLY, TEXT, {"Location": f"/{self._token}{to}", "Content-Length": "0"}
+        )
 
     def _refuse(self, status: HTTPStatus, why: str) -> None:
         self.close_connection = True

@@ -208,8 +208,9 @@ function listenToCopyButtons() {
 
 // If `splitbrain serve` shows this page, lead back to where its reader came from.
 function linkToStore() {
-  if (!location.protocol.startsWith("http") || !location.pathname.startsWith("/store/")) return;
-  for (const [href, text] of [["/", "Store"], ["./", "Files"]]) $("served").append(" \u00b7 ", Object.assign(element("a", "", text), { href }));
+  const top = location.pathname.match(/^\/[0-9a-f]{32}\/(?=store\/)/)?.[0];
+  if (!location.protocol.startsWith("http") || !top) return;
+  for (const [href, text] of [[top, "Store"], ["./", "Files"]]) $("served").append(" \u00b7 ", Object.assign(element("a", "", text), { href }));
 }
 
 async function begin() {

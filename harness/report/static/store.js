@@ -10,9 +10,10 @@ function wanted() {
 async function load() {
   const values = new URLSearchParams(location.search), turn = ++asked;
   values.set("part", "1");
-  const answer = await fetch(`/?${values}`).catch(() => null);
-  document.getElementById("ended").hidden = Boolean(answer);
-  if (!answer) clearInterval(news);
+  const answer = await fetch(`./?${values}`).catch(() => null);
+  const hasEnded = !answer || answer.status === 403; // a new server on this port has another token
+  document.getElementById("ended").hidden = !hasEnded;
+  if (hasEnded) clearInterval(news);
   if (!answer?.ok || turn !== asked) return;
   const text = await answer.text();
   if (text === shown || turn !== asked) return;
@@ -24,7 +25,7 @@ async function load() {
 function search() {
   clearTimeout(waiting);
   waiting = setTimeout(() => {
-    history.replaceState(null, "", `/?${wanted()}`);
+    history.replaceState(null, "", `./?${wanted()}`);
     load();
   }, 120);
 }

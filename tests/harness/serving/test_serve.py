@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import io
 import os
+import re
 import socket
 import threading
 import zipfile
 from contextlib import chdir
 from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urljoin
 
 import msgspec
 import pytest
@@ -27,11 +29,14 @@ class Browser:
 
     def __init__(self, server: Server) -> None:
         self.port = server.server_address[1]
+        self.top = f"/{server.token}"
 
     def get(self, path, method="GET", **headers):
         connection = HTTPConnection("127.0.0.1", self.port, timeout=30)
         connection.request(
-            method, path, headers={name.replace("_", "-"): value for name, value in headers.items()}
+            method,
+            self.top + path,
+            headers={name.replace("_", "-"): value for name, value in headers.items()},
         )
         answer = connection.getresponse()
         body = answer.read()
@@ -72,7 +77,7 @@ def browser(store: Path):
 def test_the_list_has_campaigns_and_runs(browser) -> None:
     page = browser.text("/")
     assert "4 of 4 runs" in page
-    assert 'href="/?campaign=nightly/20261122T174500Z-1"' in page
+    assert 'href="./?campaign=nightly/20261122T174500Z-1"' in page
     assert '"tag invalid">failed<' in page
     assert "777" in page
 
@@ -219,7 +224,8 @@ def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
 def test_an_http_1_0_client_gets_a_zip_without_chunks(browser) -> None:
     with socket.create_connection(("127.0.0.1", browser.port), timeout=30) as connection:
         connection.sendall(
-            b"GET /zip/nightly.zip HTTP/1.0\r\nHost: 127.0.0.1\r\nConnection: keep-alive\r\n\r\n"
+            b"GET %b/zip/nightly.zip HTTP/1.0\r\nHost: 127.0.0.1\r\nConnection: keep-alive\r\n\r\n"
+            % browser.top.encode()
         )
         head, _, body = connection.makefile("rb").read().partition(b"\r\n\r\n")
     assert b"chunked" not in head
@@ -252,6 +258,39 @@ def test_a_run_is_one_download(browser, store) -> None:
 )
 def test_only_this_machines_names_are_answered(browser, host, status) -> None:
     assert browser.get("/", Host=host)[0] == status
+
+
+@pytest.mark.parametrize("top", ["", "/" + "0" * 32, "/%C3%A4"])
+def test_nothing_is_served_without_the_token(browser, top) -> None:
+    token, browser.top = browser.top[1:], top
+    run = "nightly/20261122T174500Z-1"
+    for path in (
+        "/",
+        "/?part=1",
+        "/store/nightly",
+        f"/store/{run}/runs.jsonl",
+        f"/zip/{run}.zip",
+        "/compare",
+    ):
+        for method in ("GET", "HEAD"):
+            status, headers, body = browser.get(path, method)
+            assert status == 403, path
+            assert not any(word in f"{headers}{body}" for word in (token, "nightly"))
+
+
+def test_links_and_redirects_keep_the_token(browser) -> None:
+    assert browser.get("")[1]["Location"] == f"{browser.top}/"
+    assert browser.get("/store/nightly")[1]["Location"] == f"{browser.top}/store/nightly/"
+    for path in ("/", "/store/nightly/", "/store/nightly/20261122T174500Z-1/runs/3/"):
+        links = re.findall(r'(?:href|action)="(?!data:)([^"]*)"', browser.text(path))
+        assert links
+        assert all(urljoin(browser.top + path, link).startswith(f"{browser.top}/") for link in links)
+
+
+def test_each_server_has_its_own_token(store) -> None:
+    with Server(store, 0) as first, Server(store, 0) as second:
+        assert first.token in first.url
+        assert first.token != second.token
 
 
 def test_it_only_reads(browser, store) -> None:
