@@ -39,6 +39,7 @@ choose_steps() {
   fi
 
   mkdir -p "$records"
+  touch store/.splitbrain-store # or these records would look like a project's own files
   # The number of the day, so that successive nights have consecutive seeds.
   [ -e "$records/seed" ] || echo "${NIGHTLY_SEED:-$(($(date +%s) / 86400))}" >"$records/seed"
   seed=${NIGHTLY_SEED:-$(<"$records/seed")}

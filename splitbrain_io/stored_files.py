@@ -1,4 +1,4 @@
-"""Recognizes the files that Splitbrain has written into a store, which may also be a directory of the user's code."""
+"""Recognizes the files that Splitbrain has written into a store. An old store may also have the user's code."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from pathlib import Path
 
 STAMP = re.compile(r"\d{8}T\d{6}Z-\d+(\.\d+)?")
 """the name of a run's, a campaign's or a gate's directory"""
+MARKER = ".splitbrain-store"
+"""the file that makes a directory a store"""
 RECORDS = ("run.yaml", "campaign.json", "change.txt")
 """such a directory has one of these"""
 NODE_DATA = ("node-data.json", "node-data.tar")
@@ -19,7 +21,7 @@ CRASH_FILE = re.compile(rf"crash-{STAMP.pattern}\.txt")
 
 def is_stored(file: Path) -> bool:
     """Return whether a file belongs to a run, a campaign, a gate, a checkup, a cluster or a known failure."""
-    if file.name == "latest" and _names_a_run(file):
+    if file.name == MARKER or (file.name == "latest" and _names_a_run(file)):
         return True
     if file.name in NODE_DATA and any(map(_is_record, _directories_of_store(file.parent))):
         return True

@@ -46,6 +46,7 @@ from benchmarks import sampling
 from benchmarks.earlier import ROOT, checkout
 from benchmarks.orphans import adopt_orphans
 from harness.diagnosis.identity import Identity
+from harness.storage.store import create_root
 
 BUGS = ROOT / "benchmarks" / "published" / "bugs.yaml"
 DIRECTORY = Path(tempfile.gettempdir(), "splitbrain-published")
@@ -257,7 +258,7 @@ def hunt(
     environment = installed(bug, version, options.directory)
     python, config = python_and_config(bug, version, root, options.directory)
     store = Path(tempfile.mkdtemp(prefix=f"{name}-", dir=options.directory))
-    store.chmod(0o755)
+    create_root(store)  # before it has the log
     system = ROOT / bug.system if Path(bug.system).suffix else bug.system
     command = [str(python), "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
     minutes = options.minutes or (STACK_MINUTES if bug.checks else DATABASE_MINUTES)

@@ -22,6 +22,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.earlier import ROOT
+from harness.storage.store import create_root
 
 THREE_NODES = ("--nodes=3", "--nemesis=partition,kill,pause")
 SYSTEMS = {
@@ -95,6 +96,7 @@ def outage_is_fast(store: Path) -> bool:
         "family": "partition",
         "shape": "isolated-leader",
     }
+    create_root(store)
     (store / "faults.json").write_text(json.dumps({"format": 1, "faults": [{**fault, "target": "leader"}]}))
     flags = (
         "--nodes=3",

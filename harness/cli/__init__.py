@@ -192,6 +192,6 @@ def _crash(error: Exception, argv: Sequence[str]) -> tuple[int, str]:
         create_root(folder)
         write_atomic(path, "".join(traceback.format_exception(error)))
         where = f"; the traceback is in {path}"
-    except OSError:
+    except OSError, UsageError:
         where = ""
     return FAILED, f"{text}: this is a bug in splitbrain{where}"

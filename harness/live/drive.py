@@ -22,6 +22,7 @@ from harness.live.trace import Line, merged
 from harness.planning.environment import Observer
 from harness.planning.subject import Subject
 from harness.storage.messages_file import TRACE, Activity, write_messages
+from harness.storage.privacy import reachable
 
 Open = Callable[[Subject, Path, Hear], AbstractAsyncContextManager[LiveCluster]]
 """makes a cluster for a run's folder, without starting its members; raises StartError, UsageError"""
@@ -51,7 +52,10 @@ def run(
         return cluster
 
     _allow_open_files(FILES_BESIDE_NODES + FILES_PER_NODE * len(subject.spec.node_names()))
-    return asyncio.run(whole())
+    spec = subject.spec
+    may_change_user = spec.traits.has_local_processes and (subject.adapter is not None or bool(spec.bin))
+    with reachable(folder, spec.node_names(), may_change_user=may_change_user):
+        return asyncio.run(whole())
 
 
 def _allow_open_files(count: int) -> None:

@@ -5,18 +5,45 @@ from __future__ import annotations
 import atexit
 import os
 import stat
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
+
+_returned_stores: set[Path] = set()
 
 
 def return_at_exit(directory: Path) -> None:
     """Under ``sudo``, give a directory that Splitbrain has created to the caller when this process ends."""
+    if caller := _caller():
+        atexit.register(_give, directory.absolute(), *caller)
+
+
+def return_store(root: Path, created: Iterable[Path], *, is_new: bool) -> None:
+    """Under ``sudo``, give a new store to the caller, and what root adds to a store of theirs.
+
+    The store and the directories ``created`` for it change hands at once, because the process may be killed.
+    """
+    caller = _caller()
+    if caller is None:
+        return
+    root = root.resolve()
+    with suppress(OSError):
+        for directory in (*created, *([root] if is_new and root.stat().st_uid == 0 else [])):
+            os.chown(directory, *caller)
+    if root not in _returned_stores and root.stat().st_uid == caller[0]:
+        _returned_stores.add(root)
+        atexit.register(_give, root, *caller, former_owner=0)  # the nodes of another run keep their data
+
+
+def _caller() -> tuple[int, int] | None:
+    """Return the user and the group that have called ``sudo``."""
     user, group = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
     if user.isdecimal() and group.isdecimal() and hasattr(os, "fwalk") and os.geteuid() == 0:
-        atexit.register(_give, directory.absolute(), int(user), int(group))
+        return int(user), int(group)
+    return None
 
 
-def _give(directory: Path, user: int, group: int) -> None:
+def _give(directory: Path, user: int, group: int, former_owner: int | None = None) -> None:
     """Change the owner of a tree, but of nothing that a link or a mount brings into it."""
     with suppress(OSError):
         device = directory.lstat().st_dev
@@ -27,6 +54,11 @@ def _give(directory: Path, user: int, group: int) -> None:
             for name in files:
                 with suppress(OSError):
                     found = os.lstat(name, dir_fd=descriptor)
-                    if stat.S_ISREG(found.st_mode) and found.st_nlink == 1:
+                    if (
+                        stat.S_ISREG(found.st_mode)
+                        and found.st_nlink == 1
+                        and former_owner in (None, found.st_uid)
+                    ):
                         os.chown(name, user, group, dir_fd=descriptor, follow_symlinks=False)
-            os.chown(descriptor, user, group)
+            if former_owner in (None, os.fstat(descriptor).st_uid):
+                os.chown(descriptor, user, group)

@@ -19,8 +19,11 @@ from itertools import count
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.storage.ownership import return_at_exit
+from harness.storage.marker import IGNORE_ALL, IGNORE_FILE, foreign_entry, is_own_link, marked_root
+from harness.storage.ownership import return_at_exit, return_store
+from harness.storage.privacy import PRIVATE, make_private
 from harness.storage.run_ids import ID, run_id, store_of, with_id
+from splitbrain_io.stored_files import MARKER
 
 DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
@@ -129,12 +132,41 @@ def run_argument(directory: Path, *, is_absolute: bool = False) -> str:
     return shlex.join([name, "--store", str(short_path(store))])
 
 
+def require_store(root: Path) -> None:
+    """Raise UsageError if a directory has other content than a store."""
+    try:
+        foreign = foreign_entry(root) if root.exists() else None
+    except OSError as e:
+        raise _unusable(root, e) from e
+    if foreign is not None:
+        raise UsageError(
+            f"{root}: this directory is not a store, because it has {foreign.name!r}; "
+            "name a new or empty directory with --store or SPLITBRAIN_STORE"
+        )
+
+
 def create_root(root: Path) -> None:
-    """Create a store that git ignores. A directory that exists may have the user's files, and is left as it is."""
-    if not root.exists():
-        root.mkdir(parents=True, exist_ok=True)
-        (root / ".gitignore").write_bytes(b"*\n")
-        return_at_exit(root)
+    """Make ``root`` a store, which only its user can read and git ignores. Raises UsageError."""
+    require_store(root)
+    try:
+        missing = [path for path in (root, *root.parents) if not path.exists()]
+        root.mkdir(PRIVATE, parents=True, exist_ok=True)
+        top = marked_root(root) or root
+        make_private(top)
+        is_new = not (top / MARKER).exists()
+        for name, content in (
+            (MARKER, b"This directory is a store of Splitbrain.\n"),
+            (IGNORE_FILE, IGNORE_ALL),
+        ):
+            with suppress(FileExistsError), (top / name).open("xb") as file:
+                file.write(content)
+        return_store(top, missing, is_new=is_new)
+    except OSError as e:
+        raise _unusable(root, e) from e
+
+
+def _unusable(directory: Path, error: OSError) -> UsageError:
+    return UsageError(f"{directory}: cannot be used as the store: {(error.strerror or str(error)).lower()}")
 
 
 class Store:
@@ -149,9 +181,8 @@ class Store:
         """Create an empty folder for a run or campaign. If ``latest`` is true, update the ``latest`` symlinks."""
         parent = self.root / slug(name)
         stamp = f"{utc_now()}-{seed}"
+        create_root(self.root)
         try:
-            missing = [one for one in (self.root, parent) if not one.exists()]
-            create_root(self.root)
             parent.mkdir(parents=True, exist_ok=True)
             for n in count(1):
                 folder = parent / (stamp if n == 1 else f"{stamp}.{n}")
@@ -161,10 +192,8 @@ class Store:
                     continue
                 break
         except OSError as e:
-            raise UsageError(
-                f"{parent}: cannot be used as the store: {(e.strerror or str(e)).lower()}"
-            ) from e
-        return_at_exit(missing[0] if missing else folder)
+            raise _unusable(parent, e) from e
+        return_at_exit(folder)
         if latest and self.links_new:
             self.make_latest(folder)
         return folder
@@ -175,6 +204,8 @@ class Store:
         self._link(self.root / "latest", f"{folder.parent.name}/{folder.name}")
 
     def _link(self, link: Path, target: str) -> None:
+        if os.path.lexists(link) and not is_own_link(link):
+            return
         scratch = link.with_name(f".latest.{os.getpid()}")
         scratch.unlink(missing_ok=True)
         try:

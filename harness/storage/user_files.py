@@ -19,6 +19,7 @@ from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, followed
 from harness.systems.compose import builds, inputs
 from harness.systems.compose.old_version import Trees
 from harness.systems.compose.project import Project, host_path
+from splitbrain_io.stored_files import MARKER
 from splitbrain_loader import instructions, modules_beside, package_of
 
 PRIVATE = re.compile(
@@ -224,4 +225,4 @@ def _is_generated(path: Path) -> bool:
 
     last = followed(path.absolute() / "latest")
     is_store = has(f"{last}/{RUN_FILE}") or has(f"{last}/{CAMPAIGN_FILE}") or has(RUN_FILE, "schedule.yaml")
-    return is_store or has("pyvenv.cfg") or bool(GENERATED.fullmatch(path.name))
+    return is_store or has(MARKER) or has("pyvenv.cfg") or bool(GENERATED.fullmatch(path.name))

@@ -85,6 +85,7 @@ def without_root(place: Place, command: Iterable[object], user: str = "nobody") 
 
     account = pwd.getpwnam(user)
     shutil.chown(place.folder, account.pw_uid)
+    place.folder.chmod(0o700)
     return [
         "setpriv",
         f"--reuid={account.pw_uid}",

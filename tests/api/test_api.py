@@ -133,7 +133,9 @@ def test_raft_survives_generated_runs(tmp_path_factory, faults, operations):
 def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, monkeypatch):
     monkeypatch.setattr("splitbrain._api.MESSAGES_S", 0)
     (tmp_path / "slow.py").write_text(PROTOCOL)
-    result = splitbrain.hunt(tmp_path / "slow.py", invariants=[never_holds], store=tmp_path, **limit)
+    result = splitbrain.hunt(
+        tmp_path / "slow.py", invariants=[never_holds], store=tmp_path / "store", **limit
+    )
     with pytest.raises(AssertionError, match=r"(?s)further: splitbrain shrink .*never_holds.*report: "):
         result.assert_valid()
     assert not list(tmp_path.rglob("shrunk"))

@@ -230,7 +230,9 @@ def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monke
             source.write("REMOVED = 1\n")
     copy_requirements(tmp_path)
     change = Change(ROOT, tmp_path)
-    gate = ChangeGate(change, "", MinimumWork(budget_s=1), 1, 1, {}, False, Store(tmp_path), tmp_path, print)
+    gate = ChangeGate(
+        change, "", MinimumWork(budget_s=1), 1, 1, {}, False, Store(tmp_path / "store"), tmp_path, print
+    )
     answers = {one.question: one.answer for one in gate.run(list(affected_protocols(change, [RunSpec()])))}
     assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped

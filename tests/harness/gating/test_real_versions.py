@@ -354,6 +354,9 @@ def test_only_what_splitbrain_wrote_into_the_store_is_no_change(project):
     script("store/store.go")
     project.commit("")
     store = Store(project.root / "store")
+    for name in (".splitbrain-store", ".gitignore"):  # earlier releases shared a directory with the project
+        (store.root / name).touch()
+    project.commit("")
     (store.new("kv", 1) / RUN_FILE).touch()
     record_change(gate := Store(store.root / GATES).new("base", 1), "")
     for name in (gate / "summary.md", "store/known/kv/lost/known.json", "store/node-data.json", "junit.xml"):

@@ -213,7 +213,7 @@ def test_each_group_of_a_client_file_has_its_own_command_and_ports(tmp_path):
         time_limit=1.5,
         quiet=0.2,
         rate=20,
-        store=tmp_path,
+        store=tmp_path / "store",
     )
     found.assert_valid()
     assert (found.directory / "nodes/worker1/data/seen").read_text() == "worker ['db']"
@@ -226,7 +226,9 @@ def test_a_pause_of_the_database_takes_effect_through_failed_requests(tmp_path):
     (tmp_path / "app.py").write_text(APPLICATION)
     pause = {"start_ms": 600, "stop_ms": 1500, "family": "pause", "shape": "explicit", "target": ["db"]}
     timing = {"time_limit": 2, "quiet": 0.2, "rate": 20, "op_timeout": 0.3}
-    found = splitbrain.run(tmp_path / "app.py", workload="echo", faults=[pause], store=tmp_path, **timing)
+    found = splitbrain.run(
+        tmp_path / "app.py", workload="echo", faults=[pause], store=tmp_path / "store", **timing
+    )
     assert [result.coverage["bit"] for result in found.results if result.checker == "bite"] == [1]
     assert "failed meanwhile" in found.report.read_text()
 
@@ -243,7 +245,7 @@ def test_malformed_requests_spare_the_groups_that_do_not_serve(tmp_path):
 def test_a_default_run_tests_whether_the_healthy_part_keeps_serving(tmp_path, needed, verdict):
     """If requests need only the coordinator, they must be served while a shard is down."""
     system = changed(tmp_path, "needs=owner", f"needs={needed}")
-    found = splitbrain.run(system, nemesis=["kill:shard0"], rate=15, store=tmp_path)
+    found = splitbrain.run(system, nemesis=["kill:shard0"], rate=15, store=tmp_path / "store")
     assert [result.verdict for result in found.results if result.checker == "progress"] == [verdict]
 
 

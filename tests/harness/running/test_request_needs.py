@@ -27,7 +27,7 @@ def run(folder: Path, node: str, source: str = ""):
     path.write_text(Path(shards.__file__).read_text() + source)
     kill = {"start_ms": 1000, "stop_ms": 6000, "family": "kill", "shape": "explicit", "target": [node]}
     return splitbrain.run(
-        str(path), faults=[kill], time_limit=8, rate=40, op_timeout=0.1, seed=1, store=folder
+        str(path), faults=[kill], time_limit=8, rate=40, op_timeout=0.1, seed=1, store=folder / "store"
     )
 
 

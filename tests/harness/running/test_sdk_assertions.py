@@ -106,7 +106,7 @@ def test_the_python_sdk_in_a_process(tmp_path):
         f"from splitbrain import Group\n__splitbrain__ = {{'groups': [{group}]}}"
     )
     times = {"time_limit": 0.1, "quiet": 0, "options": {"settling_s": 0.1}}
-    found = splitbrain.run(tmp_path / "bank.py", eventually=[is_done], store=tmp_path, **times)
+    found = splitbrain.run(tmp_path / "bank.py", eventually=[is_done], store=tmp_path / "store", **times)
     assert found.signs == splitbrain.check(found.directory).signs == ["antithesis:no-b-overdraft-b-failed"]
     assert {result.verdict for result in found.results if result.checker != "antithesis"} == {"valid"}
     assert found.results[-1].coverage["held"]["a charge was retried"] is False
@@ -137,6 +137,8 @@ def test_functions_and_assertions_in_a_container(tmp_path, tmp_path_factory):
     kill = {"start_ms": 0, "stop_ms": 100, "family": "kill", "shape": "explicit", "target": ["n0"]}
     fields = {"env": "docker", "nodes": 1, "time_limit": 1, "faults": [kill], "options": {"settling_s": 0.5}}
     with held_engine(tmp_path_factory):
-        found = splitbrain.run(tmp_path / "web.py", eventually=[is_contained], store=tmp_path, **fields)
+        found = splitbrain.run(
+            tmp_path / "web.py", eventually=[is_contained], store=tmp_path / "store", **fields
+        )
     assert found.signs == ["antithesis:m-failed"]
     assert {result.verdict for result in found.results if result.checker != "antithesis"} == {"valid"}

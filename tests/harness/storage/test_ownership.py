@@ -2,35 +2,61 @@
 
 import atexit
 import os
+from functools import partial
+from pathlib import Path
 
 import pytest
 
 from harness import cli
 from harness.storage.store import Store, create_root
+from splitbrain_io.stored_files import MARKER
 
 
-@pytest.mark.parametrize("store", ["", "store"])
-def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp_path, monkeypatch, store):
-    at_exit, owners = [], {}
-
-    def chown(path, user, _group, **where):
-        owners[os.stat(path, **where).st_ino] = user  # noqa: PTH116 (it may be a descriptor)
-
+@pytest.fixture
+def exit_of_sudo(monkeypatch):
+    """Pretend that user 4242 has called sudo. Return a function that does what the end of the process would."""
+    at_exit = []
     monkeypatch.setenv("SUDO_UID", "4242")
     monkeypatch.setenv("SUDO_GID", "4242")
-    monkeypatch.setattr(os, "geteuid", lambda: 0)
-    monkeypatch.setattr(os, "chown", chown)
-    monkeypatch.setattr(atexit, "register", lambda *call: at_exit.append(call))
+    monkeypatch.setattr(atexit, "register", lambda *call, **more: at_exit.append(partial(*call, **more)))
+    return lambda: [function() for function in at_exit]
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("store", ["empty", "new/store"])
+def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp_path, exit_of_sudo, store):
+    (tmp_path / "empty").mkdir()
     (tmp_path / "other").touch()
     create_root(root := tmp_path / store)  # as a gate does, whose runs are in a subdirectory
-    run = Store(root).new("run", 1)
+    assert root.stat().st_uid == 4242  # even if the process is killed
+    run = Store(root / "gate").new("run", 1)
     (run / "data").touch()
+    os.chown(run / "data", 65534, 65534)
     (run / "soft").symlink_to(tmp_path)
     (run / "hard").hardlink_to(tmp_path / "other")
-    for function, *arguments in at_exit:
-        function(*arguments)
-    made = [run.parent, run, run / "data", *([root, root / ".gitignore"] if store else [])]
-    assert owners == {path.stat().st_ino: 4242 for path in made}
+    exit_of_sudo()
+    made = [
+        tmp_path / Path(store).parts[0],
+        root / "gate",
+        run.parent,
+        run,
+        run / "data",
+        root / ".gitignore",
+    ]
+    assert {path.stat().st_uid for path in made} == {4242}
+    assert {path.stat().st_uid for path in (tmp_path, tmp_path / "other")} == {0}
+
+
+@pytest.mark.needs("root")
+def test_a_store_of_the_caller_gets_what_root_adds_but_not_the_data_of_another_run(tmp_path, exit_of_sudo):
+    (tmp_path / MARKER).touch()
+    (tmp_path / "running").touch()
+    os.chown(tmp_path / "running", 65534, 65534)
+    os.chown(tmp_path, 4242, 4242)
+    trend = Store(tmp_path).new("campaign", 1).with_name("trend.jsonl")
+    trend.touch()
+    exit_of_sudo()
+    assert (trend.stat().st_uid, (tmp_path / "running").stat().st_uid) == (4242, 65534)
 
 
 @pytest.mark.parametrize("is_callers", [True, False])

@@ -49,10 +49,3 @@ def test_a_command_names_another_store_and_the_path_of_a_run_outside_any() -> No
     run = stored(f"my runs/{CAMPAIGN}")
     assert shlex.split(run_argument(run)) == [run_id(run), "--store", "my runs"]
     assert shlex.split(run_argument(stored("a copy"))) == ["a copy"]
-
-
-def test_only_a_store_that_we_create_is_ignored_by_git() -> None:
-    Store(Path("store")).new("name", 1)
-    Store(Path()).new("name", 1)
-    assert Path("store/.gitignore").read_text() == "*\n"
-    assert not Path(".gitignore").exists()

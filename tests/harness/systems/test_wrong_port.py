@@ -99,13 +99,15 @@ def test_a_proxy_keeps_the_port_unless_it_is_taken(listening):
 @pytest.mark.needs("tun")
 def test_replies_are_lost_for_a_client_with_its_own_port(call, tmp_path, own_port_client):
     run = ("--nodes=2", "--nemesis=lose-reply:clients", "--time-limit=2", "--quiet=0.1", "--seed=1")
-    called = call("test", "--system", own_port_client, "--store", str(tmp_path), *run)
+    called = call("test", "--system", own_port_client, "--store", str(tmp_path / "store"), *run)
     assert called.code == 0, called
 
 
 @pytest.mark.nightly
 @pytest.mark.needs("docker")
 def test_a_client_with_its_own_port_is_corrected_in_containers(call, tmp_path, own_port_client):
-    called = call("test", "--system", own_port_client, "--store", str(tmp_path), "--env=docker", "--nodes=1")
+    called = call(
+        "test", "--system", own_port_client, "--store", str(tmp_path / "store"), "--env=docker", "--nodes=1"
+    )
     assert "`port` (9000)" in called.err, called
     assert "verdict" not in called.out

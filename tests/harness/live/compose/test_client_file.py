@@ -78,7 +78,7 @@ def test_only_local_reads_of_an_isolated_member_are_stale(tmp_path: Path, stale:
         recovery_s=2,
         time_limit=16,
         rate=40,
-        store=tmp_path,
+        store=tmp_path / "store",
     )
     assert outcome.verdict == ("invalid" if stale else "valid"), outcome.diagnosis
     assert any(sign.startswith("linearizability") for sign in outcome.signs) == stale

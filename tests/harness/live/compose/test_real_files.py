@@ -84,7 +84,7 @@ def test_a_slow_health_check_of_an_image_passes_in_time(building: Path) -> None:
     )
     options = {"init_timeout_s": 60}
     splitbrain.run(
-        building, nemesis=["kill:db"], time_limit=3, options=options, store=building.parents[1]
+        building, nemesis=["kill:db"], time_limit=3, options=options, store=building.parents[1] / "store"
     ).assert_valid()
 
 
@@ -166,7 +166,7 @@ def test_a_driver_is_not_sent_on_to_a_broker_of_the_users_own(stack: Path) -> No
         stack["broker"].address(8000)
 
     def run() -> Any:
-        return splitbrain.run(stack, drivers=[produce], time_limit=1, store=stack.parents[1])
+        return splitbrain.run(stack, drivers=[produce], time_limit=1, store=stack.parents[1] / "store")
 
     with socket.create_server(("127.0.0.1", 0)) as theirs:
         port = theirs.getsockname()[1]

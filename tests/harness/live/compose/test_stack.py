@@ -158,7 +158,7 @@ def test_a_service_that_keeps_exiting_is_named_and_may_still_start(
 def test_a_stack_that_does_not_start_says_why(stack: Path, service: dict[str, Any], word: str) -> None:
     rewrite(stack, app=service)
     with pytest.raises(UsageError, match=word):
-        splitbrain.run(stack, options={"init_timeout_s": 10}, store=stack.parents[1])
+        splitbrain.run(stack, options={"init_timeout_s": 10}, store=stack.parents[1] / "store")
 
 
 @pytest.mark.nightly
@@ -178,7 +178,7 @@ def test_without_functions_only_health_is_checked(stack: Path, healthy: str, ver
     )
     options = {"init_timeout_s": 15}
     outcome = splitbrain.run(
-        stack, nemesis=["kill:app"], time_limit=3, options=options, store=stack.parents[1]
+        stack, nemesis=["kill:app"], time_limit=3, options=options, store=stack.parents[1] / "store"
     )
     assert outcome.verdict == verdict
     assert "checked only" in outcome.diagnosis if outcome else outcome.signs == ["health:unhealthy"]

@@ -169,7 +169,16 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
 ) -> None:
     """The record is kept, and leftovers are removed when the engine is back."""
     url = request.getfixturevalue(way)
-    flags = ["--nodes", "3", "--time-limit", "600", "--nemesis", "partition,kill", "--store", str(tmp_path)]
+    flags = [
+        "--nodes",
+        "3",
+        "--time-limit",
+        "600",
+        "--nemesis",
+        "partition,kill",
+        "--store",
+        str(tmp_path / "store"),
+    ]
     harness = subprocess.Popen(
         [sys.executable, "-m", "harness.cli", "test", "--env", "docker", *flags],
         cwd=ROOT,
@@ -179,7 +188,7 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
     )
 
     def recorded() -> list[dict[str, Any]]:
-        lines = [line for path in tmp_path.glob("*/*/history.jsonl") for line in path.open()]
+        lines = [line for path in tmp_path.glob("store/*/*/history.jsonl") for line in path.open()]
         return [json.loads(line) for line in lines if line.endswith("\n")]
 
     try:

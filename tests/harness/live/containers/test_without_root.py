@@ -111,7 +111,7 @@ def test_nodes_that_cannot_connect_back_use_relays(tmp_path, monkeypatch, client
     monkeypatch.setattr(gateway, "_open", {})
     monkeypatch.setattr(gateway, "addresses", lambda _: ("127.0.0.1", gateway.NAME))
     flags = {"env": "docker", "nodes": 3, "nemesis": ["partition"], "time_limit": 4, "interval": 2, "seed": 1}
-    outcome = splitbrain.run("raft", store=tmp_path, **flags)
+    outcome = splitbrain.run("raft", store=tmp_path / "store", **flags)
     assert outcome.verdict == "valid"
     with pytest.raises(UsageError, match=r"rootless.*`links`"):
         run(None, RunSpec(env="docker", nodes=3, options={"links": "gateway"}), tmp_path / "asked")

@@ -165,7 +165,7 @@ def test_what_cannot_be_done_is_one_line(
         "--nodes",
         "3",
         "--store",
-        str(tmp_path),
+        str(tmp_path / "store"),
         "--nemesis",
         "kill",
     ]

@@ -169,7 +169,7 @@ def test_a_host_that_cannot_be_used_is_one_line(
     given = {k: str(hosts.folder / v) if isinstance(v, str) else v for k, v in change.items()}
     path = hosts.write(range(3), tmp_path / "hosts.yaml", **given)
     code = command_line(
-        ["test", "--env", "ssh", "--hosts", str(path), "--nodes", "3", "--store", str(tmp_path)]
+        ["test", "--env", "ssh", "--hosts", str(path), "--nodes", "3", "--store", str(tmp_path / "store")]
     )
     assert code == 254
     said = capsys.readouterr().err.strip().splitlines()
@@ -223,7 +223,16 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
 ) -> None:
     sweep_hosts(hosts.file)  # of runs that were refused, what they had begun elsewhere
     command = [sys.executable, "-m", "harness.cli", "test", "--env", "ssh", "--hosts", str(hosts.file)]
-    more = ["--nodes", "2", "--nemesis", "partition", "--time-limit", "60", "--store", str(tmp_path)]
+    more = [
+        "--nodes",
+        "2",
+        "--nemesis",
+        "partition",
+        "--time-limit",
+        "60",
+        "--store",
+        str(tmp_path / "store"),
+    ]
     harness = subprocess.Popen([*command, *more], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         deadline = time.monotonic() + 60
