@@ -68,6 +68,7 @@ BUILT_IN: dict[str, str] = {
     "startup": "checkers.liveness.startup:Startup",
     "state-divergence": "checkers.replicas.state_divergence:StateDivergence",
     "stats": "checkers.runs.stats:Stats",
+    "hang": "checkers.liveness.hang:Hang",
     "storm": "checkers.liveness.storm:Storm",
     "takeover": "checkers.liveness.takeover:Takeover",
     "tasks": "checkers.coordination.tasks:Tasks",

@@ -32,6 +32,7 @@ __all__ = [
     "UNKNOWN",
     "USAGE",
     "VERDICT_CODES",
+    "EarlyEndError",
     "HarnessError",
     "UsageError",
     "UserCodeError",
@@ -46,6 +47,10 @@ VERDICT_CODES = {"valid": OK, "invalid": INVALID, "unknown": UNKNOWN}
 
 class UserCodeError(UsageError):
     """An error in a client file or plug-in during a run. The history so far can still be checked."""
+
+
+class EarlyEndError(BaseException):
+    """A limit or a timeout has ended a run. Its history so far can still show harm, but the run cannot pass."""
 
 
 class HarnessError(Exception):

@@ -10,6 +10,7 @@ import linecache
 import re
 import sys
 import traceback
+from collections.abc import Iterable
 from pathlib import PurePath
 from types import FrameType
 from typing import Any
@@ -49,7 +50,7 @@ def of_host(error: BaseException) -> dict[str, Any]:
 
 def raised(error: BaseException) -> dict[str, Any]:
     """Describe an exception of the protocol, with its traceback."""
-    frames = _frames(error)
+    frames = protocol_frames(traceback.walk_tb(error.__traceback__))
     if isinstance(error, RecursionError):  # where the stack overflows depends on how deep the host is
         text, frames = "maximum recursion depth exceeded", frames[:FRAMES_MAX]
     else:
@@ -58,10 +59,10 @@ def raised(error: BaseException) -> dict[str, Any]:
     return {"why": why, "cause": EXCEPTION, "traceback": frames}
 
 
-def _frames(error: BaseException) -> list[dict[str, Any]]:
-    """Return the protocol's frames, outermost first."""
+def protocol_frames(stack: Iterable[tuple[FrameType, int]]) -> list[dict[str, Any]]:
+    """Describe the protocol's frames among these frames and their lines."""
     found: list[dict[str, Any]] = []
-    for frame, line in traceback.walk_tb(error.__traceback__):
+    for frame, line in stack:
         module, function = str(frame.f_globals.get("__name__", "")), frame.f_code.co_name
         if module in _DRIVERS or module.startswith("nodes.tcp.") or module.partition(".")[0] in _LIBRARIES:
             continue

@@ -64,6 +64,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "fleet/quorum.py",
     ),
     "time.monotonic": (
+        "harness/alarms.py",
         "harness/live",
         "harness/doctor",
         "harness/gating",

@@ -168,6 +168,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     ),
     "health": lambda d: "was healthy" if d["healthy"] else f"was not healthy: {d['why']}",
     "panic": lambda d: f"crashed: {d['why']}",
+    "hang": lambda _: "began a step that never returned",
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "incompatible": lambda d: (
         f"could not read {'the field ' + d['field'] + ' of ' if d['field'] else ''}the {d['writer']} version's "

@@ -257,7 +257,8 @@ def _of_trace(case: Case, found: Findings) -> Proof:
         requests = [one for one in requests if one.time <= cited[-1].time]
     details = worst.quote
     if worst.is_exception and worst.facts.traceback:
-        details = f"It was raised at {worst.facts.traceback[-1]}"
+        verb = "was raised" if worst.facts.exception else "is stuck"
+        details = f"It {verb} at {worst.facts.traceback[-1]}"
     elif cited[0].kind == "invariant":
         step = cited[0]
         text = f"{invariant_words(str(step.data.get('name')))} failed after a step of {step.node}"

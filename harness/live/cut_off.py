@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-from harness.errors import HarnessError
+from harness.errors import EarlyEndError, HarnessError
 
 POLL_S = 0.5
 
 _conditions: ContextVar[tuple[Callable[[], bool], ...]] = ContextVar("cut_off", default=())
 
 
-class CutOffError(HarnessError):
+class CutOffError(HarnessError, EarlyEndError):
     """A run was ended early, and has no verdict."""
 
 

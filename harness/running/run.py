@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from contextlib import suppress
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -22,6 +23,7 @@ from checkers.byzantine import evidence
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.honest_trace import HonestTrace
+from checkers.liveness.hang import Hang
 from checkers.liveness.storm import Storm
 from checkers.online import Online
 from checkers.record import Record
@@ -29,7 +31,7 @@ from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
-from harness.errors import UserCodeError
+from harness.errors import EarlyEndError, HarnessError, UserCodeError
 from harness.planning.checker_options import derived_options, options_of
 from harness.planning.environment import Cluster, Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
@@ -44,8 +46,10 @@ from harness.running.recording.resource_use import ResourceMeter, Use, mark_of
 from harness.running.recording.write_outages import outages_s
 from harness.running.verdict.adjustments import CheckedRun, adjust
 from harness.running.verdict.checking import Monitors, run_checkers
+from harness.running.verdict.cut_off_runs import cut_off_options, without_liveness
 from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, online_checkers
+from harness.running.verdict.storm_results import halted_results
 from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
@@ -124,9 +128,8 @@ def _execute_here(
 ) -> Outcome:
     """Execute a run in this process. ``started`` is when its planning began, by ``time.perf_counter``."""
     recording = Recording(planned, directory)
-    recording.make(on_progress)
-    checking_began = time.perf_counter()
-    results = recording.results()
+    results = recording.make_and_check(on_progress)
+    checking_began = recording.ended
     write_cache(directory)
     summary = {
         **recording.summary(results),
@@ -194,7 +197,31 @@ class Recording:
             has_containers = spec.traits.has_containers or spec.traits.has_remote_hosts
             self._meter = ResourceMeter(mark_of(folder), has_containers=has_containers)
         self._why_cut_short = ""
-        """If an error in user code ended the run early, this says so. Otherwise it is empty."""
+        """If the run ended early, this says why. Otherwise it is empty."""
+        self._is_cut_off = False
+        """This is true if a hang or a limit ended it."""
+        self.ended = 0.0
+        """``make_and_check`` began to check the run at this time, by ``time.perf_counter``."""
+
+    def make_and_check(self, on_progress: phases.OnProgress | None) -> list[Result]:
+        """Execute the run and return its results.
+
+        If a limit cuts the run off, its history is checked. The EarlyEndError is re-raised unless that shows harm.
+        """
+        try:
+            self.make(on_progress)
+        except EarlyEndError:
+            self.ended = time.perf_counter()
+            if self._is_cut_off and self.history:
+                with suppress(
+                    HarnessError
+                ):  # The interruption may have come between two records of one event.
+                    self._read_trace(())
+                    if merge(results := self.results()) == "invalid":
+                        return results
+            raise
+        self.ended = time.perf_counter()
+        return self.results()
 
     def make(self, on_progress: phases.OnProgress | None, *others: Observer) -> None:
         """Execute the run and record its history and trace. The observers ``others`` then get every trace event.
@@ -218,12 +245,15 @@ class Recording:
         if self._meter is not None:
             main = partial(_metered, self._meter, main)
         self._drive(main, triggers, needs)
+        if self._has_hung:
+            self._cut_off("a node hangs")
         self._read_trace(others)
         ops = self._recorder.ops
         raise_on(ledger.discrepancy(ops, self._recorder.path))
         is_complete = not self._why_cut_short
         well_formed = WellFormed().check(Record(ops, options={"whole": is_complete}))
-        raise_on(well_formed.why)
+        if ops or not self._has_hung:  # A node can hang before the first op.
+            raise_on(well_formed.why)
 
     def _drive(
         self,
@@ -240,12 +270,14 @@ class Recording:
             self._world = planned.environment.drive(
                 planned, directory or Path(), trace, [self._event_counter.observe], triggers.observe, main
             )
+        except EarlyEndError as error:
+            self._cut_off(str(error))
+            raise
         except (UserCodeError, UserFileError) as error:
             ops = self._recorder.ops
             if not any(op.type == "ok" for op in ops):
                 raise UserCodeError(str(error)) from error
-            ended = seconds(ops[-1].time)
-            self._why_cut_short = f"the run ended early at {ended} and was checked up to that point: {error}"
+            self._end_early(str(error))
         finally:
             if isinstance(trace, BytesIO):
                 self._trace = TraceFile(trace.getvalue())
@@ -259,6 +291,19 @@ class Recording:
                 self._options["needs"] = needs.table()
                 if directory is not None:
                     write_atomic(directory / NEEDS_FILE, msgspec.json.encode(self._options["needs"]))
+
+    def _end_early(self, why: str) -> None:
+        ended = seconds(self.history[-1].time if self.history else 0)
+        self._why_cut_short = f"the run ended early at {ended} and was checked up to that point: {why}"
+
+    def _cut_off(self, why: str) -> None:
+        self._is_cut_off = True
+        self._options |= cut_off_options(self.history)
+        self._end_early(why)
+
+    @property
+    def _has_hung(self) -> bool:
+        return self._planned.spec.simulated and Hang.name in self._event_counter.kinds
 
     def _read_trace(self, observers: Sequence[Observer]) -> None:
         """Pass each event of the finished trace to the monitors, the count of elections and ``observers``."""
@@ -294,7 +339,12 @@ class Recording:
             why_cut_short=self._why_cut_short,
             had_storm=Storm.name in self._event_counter.kinds,
         )
-        return adjust(self._check(run), run)
+        results = adjust(self._check(run), run)
+        if self._is_cut_off:
+            results = without_liveness(results)
+        if self._has_hung:
+            results = halted_results(Hang(), results, Record(ops, self._trace))
+        return results
 
     def _check(self, run: CheckedRun) -> list[Result]:
         """Run the checkers, and verify that each saw all of its input."""

@@ -9,6 +9,7 @@ from typing import Any, BinaryIO
 
 from msgspec.structs import astuple
 
+from checkers.liveness.hang import Hang
 from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.node_settings import config_of
@@ -248,9 +249,20 @@ class SimCluster:
             self.tasks.close()
             self.world.flush()
 
+    def node_of(self, core: object) -> str | None:
+        """Return the node that is running this core, if any."""
+        return next((name for name, node in self._nodes.items() if node._core is core), None)  # noqa: SLF001
+
+    def hang(self, node: str, frames: list[dict[str, Any]]) -> None:
+        """Record that a node hangs, and halt all nodes. This is the last event of the trace."""
+        self.world.only = ""
+        self.world.trace(node, Hang.name, {"traceback": frames})
+        self.world.only = Hang.name
+        self._pace.halt(node)
+
     @property
     def has_failed(self) -> bool:
-        """Whether a node is down after an exception, has violated an invariant or has caused a message storm."""
+        """Whether a node is down after an exception, hangs, has violated an invariant or has caused a storm."""
         crashed = any(node.exit_status == PANIC for node in self._nodes.values())
         return crashed or self.invariants.violated or self._pace.has_reported
 

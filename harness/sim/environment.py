@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from harness.alarms import looking
 from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.run_options import LINK_BYTES_S, MALFORMED
 from harness.planning.subject import Subject
 from harness.sim import probes
 from harness.sim.cluster import SimCluster, check_options
+from harness.sim.hangs import HangDetector, SwallowedHangError
 from harness.sim.interfaces import SIMULATOR
 from harness.sim.malformed import send_malformed
 from harness.sim.tap import Tap
@@ -74,9 +76,10 @@ def drive(
         if count := MALFORMED.of(subject.spec):
             await send_malformed(subject, cluster, count)
 
-    with seldom_collecting():
-        cluster.drive(whole())
-    cluster.audit()
+    with suppress(SwallowedHangError):
+        with seldom_collecting(), looking(HangDetector(cluster.node_of, cluster.hang).look):
+            cluster.drive(whole())
+        cluster.audit()
     world = cluster.world
     probes.run_ended(subject.spec, world.steps)
     return {

@@ -73,6 +73,13 @@ class Pace:
                 budget.left = self.each
                 budget.since = time
 
+    def halt(self, node: str) -> None:
+        """Let no node handle another event, because ``node`` has failed in a way that ends the run."""
+        self.stormy = node
+        self._left = 0
+        for budget in self._budgets:
+            budget.left = 0
+
     def allows(self, node: str, budget: Budget, event: Event, time: int) -> bool:
         """Return whether a node that has exhausted its event budget may handle ``event``.
 

@@ -19,11 +19,12 @@ from typing import TYPE_CHECKING, Any, Protocol, Self
 
 import msgspec
 
+from harness.alarms import repeating
 from harness.campaigns.defining.campaign import Keep, Limits, Planned, has_faults, without_faults
 from harness.campaigns.executing.cluster_concurrency import is_doubtful
 from harness.campaigns.executing.run_entry import fill_entry
 from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.executing.time_and_memory_limits import SpentError, repeating, within
+from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.campaigns.results.journal_entry import CONTROL, Control, Entry
 from harness.errors import UsageError
 from harness.live import cut_off
@@ -144,7 +145,7 @@ def make_with_steps(job: Job, directory: Path) -> Entry | JobError:
 def guarded(job: Job, action: Callable[[], Entry]) -> Entry | JobError:
     """Call ``action`` under the job's limits, and turn any error into a ``JobError``.
 
-    A simulated run that exceeds its time or memory is not an error. It gets the verdict unknown.
+    A simulated run that exceeds its time or memory is not an error. It is unknown, unless it had already failed.
     """
     deadline = time.monotonic() + job.within_s
     try:

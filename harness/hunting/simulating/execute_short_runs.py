@@ -87,7 +87,7 @@ def batch(
             _execute(Draft(space, Streams(seed), usual_short_run, made.corpus), made, base)
             if (first and made.failed) or time.monotonic() - started > limit_s:
                 break
-            if base is not None and ABORTED in made.totals.unknowns:  # the change may hang in every run
+            if ABORTED in made.totals.unknowns:  # every further run may take as long
                 break
         made.totals.cpu_s = time.process_time() - began
         if files and not made.failed:
@@ -152,8 +152,7 @@ def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | No
     spec = planned.spec
     try:
         with within(LIMITS):
-            recording.make(None)
-            results = recording.results()
+            results = recording.make_and_check(None)
     except SpentError as e:
         totals.count_unknown(ABORTED, Reason(1, spec.seed, str(e)))
         return None

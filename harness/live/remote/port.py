@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from harness.errors import UsageError
+from harness.errors import EarlyEndError, UsageError
 
 SECONDS = 20.0
 """the time limit of a command for which no other limit is given"""
@@ -19,7 +19,7 @@ class RemoteError(UsageError):
     """A machine could not be reached, or a command failed on it."""
 
 
-class UnknownOutcomeError(RemoteError):
+class UnknownOutcomeError(RemoteError, EarlyEndError):
     """A command timed out or lost its connection, so it may or may not have run."""
 
 

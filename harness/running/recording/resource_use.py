@@ -292,6 +292,12 @@ def _scheduled_s(task: int | str) -> tuple[float, float]:
     return 0.0, 0.0
 
 
+def unstarved_time_s() -> float:
+    """Read a monotonic clock that stops while this process's main thread waits for a CPU, if that is known."""
+    _, waited_s = _scheduled_s("self")
+    return time.monotonic() - waited_s
+
+
 def idle_s() -> float:
     """Return how long this process's CPUs have been idle; 0 if that is unknown."""
     if not is_linux():

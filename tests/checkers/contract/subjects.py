@@ -253,7 +253,7 @@ SUBJECTS = {
     ),
     **dict.fromkeys(("accountability", "bft-agreement", "bft-progress"), SIGNED),
     **dict.fromkeys(("spreading", "tombstones"), UPDATES),
-    **dict.fromkeys(("availability", "elections", "health", "rest", "startup", "storm"), TRACED),
+    **dict.fromkeys(("availability", "elections", "hang", "health", "rest", "startup", "storm"), TRACED),
     **dict.fromkeys(("catch-up", "compatibility", "growth", "invariants", "leadership", "takeover"), TRACED),
     **dict.fromkeys(("fault-effect", "raft-invariants", "stats", "voter-replacement", "well-formed"), TRACED),
     **_models(("register", "cas-register", "cas-register-strict"), opaque, REGISTERS),

@@ -13,7 +13,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from harness.campaigns.defining.campaign import Limits
+from harness import alarms
 from harness.cli import gate as gate_command
 from harness.cli.init_templates import PROTOCOL
 from harness.gating.answers import Answer
@@ -25,11 +25,11 @@ from harness.gating.simulated.upgrades import deployment
 from harness.gating.versions import acceptance
 from harness.gating.versions.change import Change
 from harness.hunting.scheduling.scheduler import Bounds
-from harness.hunting.simulating import execute_short_runs
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.shrinking.inspection import STEPS_VARIABLE
+from harness.sim import hangs
 from harness.storage.steps_file import STEPS_FILE, read_steps
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
@@ -119,10 +119,13 @@ def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, 
 
 
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_node_that_hangs_does_not_pass(project, monkeypatch):
-    monkeypatch.setattr(execute_short_runs, "LIMITS", Limits(real_s=1))
+def test_a_node_that_hangs_fails(project, monkeypatch):
+    monkeypatch.setattr(alarms, "LOOK_S", 0.01)
+    monkeypatch.setattr(hangs, "HANG_S", 0.3)
+    monkeypatch.setattr(hangs, "AGAIN_S", 0.02)
     project.edit(CORRECT.replace("for record in recovered:", "while recovered and (record := recovered[0]):"))
-    assert project.gate("--minutes=30").code == 2
+    assert project.gate("--minutes=30").code == 1
+    assert "while recovered" in project.result("summary.md")
 
 
 @pytest.mark.nightly

@@ -1,4 +1,4 @@
-"""A run that takes too much of its machine is unknown, and the campaign goes on."""
+"""A run that takes too much of its machine is stopped, and the campaign goes on."""
 
 from __future__ import annotations
 
@@ -18,12 +18,10 @@ from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
 from nodes.systems import RAFT, SYSTEMS
 from tests.sample_size import sized
-from tests.text import mentions
 
 CAMPAIGN = """
 name: endless
 baseline: false
-limits: {real_s: 5}
 matrix: {system: [endless, raft]}
 defaults: {time_limit: 1, nodes: 1, rate: 20}
 """
@@ -51,8 +49,7 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     runner.open(resume=False)
     runner.run(jobs=1)
     first, second = runner.state.runs
-    assert (first.verdict, first.failed) == ("unknown", False)
-    assert mentions(first.why, "time limit", "5 s")
+    assert (first.verdict, first.sign) == ("invalid", "hang:hang")
     assert second.verdict == "valid"
 
 
@@ -64,7 +61,7 @@ def hoard() -> None:
 
 
 def test_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.02)
+    monkeypatch.setattr("harness.alarms.LOOK_S", 0.02)
     with pytest.raises(SpentError, match="memory limit of 20 MB"), within(Limits(memory_mb=20)):
         hoard()
 
@@ -88,7 +85,7 @@ def test_an_outer_timer_outlives_the_limits(outer_alarm):
 
 
 def test_an_outer_timer_fires_once_during_a_limited_run(outer_alarm, monkeypatch):
-    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.01)
+    monkeypatch.setattr("harness.alarms.LOOK_S", 0.01)
     signal.setitimer(signal.ITIMER_REAL, 0.05)
     with within(Limits(real_s=60)):
         while not outer_alarm:
@@ -98,7 +95,7 @@ def test_an_outer_timer_fires_once_during_a_limited_run(outer_alarm, monkeypatch
 
 def test_limits_hold_without_a_timer_signal(monkeypatch):
     monkeypatch.delattr(signal, "setitimer")
-    monkeypatch.setattr("harness.campaigns.executing.time_and_memory_limits.LOOK_S", 0.01)
+    monkeypatch.setattr("harness.alarms.LOOK_S", 0.01)
     monkeypatch.setattr(
         "harness.campaigns.executing.time_and_memory_limits.resident_mb", itertools.count(step=10).__next__
     )

@@ -10,8 +10,8 @@ from contextlib import suppress
 
 import psutil
 
+from harness.alarms import repeating
 from harness.campaigns.executing.jobs import DiedError
-from harness.campaigns.executing.time_and_memory_limits import repeating
 from harness.campaigns.executing.worker_pool import RunProcess
 from harness.gating.simulated.mutation.search import Search
 
