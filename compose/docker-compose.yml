@@ -1,5 +1,6 @@
 # A cluster for experiments, with one profile for each protocol:
 #
+#   export SPLITBRAIN_KEY=$(openssl rand -hex 32)
 #   splitbrain cluster image                                     builds the image splitbrain-node:latest
 #   NODES=5 docker compose -f compose/docker-compose.yml --profile raft up -d
 #   NODES=5 docker compose -f compose/docker-compose.yml --profile gossip up -d
@@ -12,7 +13,7 @@
 # | VOTERS | hybrid: how many of the nodes run Raft | 3 |
 # | REPLACE_AFTER_MS | hybrid: how long a voter must be dead before it is replaced | 30000 |
 # | NODE_IMAGE | the node's image | splitbrain-node:latest |
-# | SPLITBRAIN_KEY | the secret of the links | splitbrain |
+# | SPLITBRAIN_KEY | the secret that peers and clients need | required |
 # | CLIENT_PORTS, METRICS_PORTS | ranges on 127.0.0.1, at least one port for each node | 7200-7249, 7300-7349 |
 #
 # Each replica derives its node name from DNS (nodes/replica.py).
@@ -35,7 +36,7 @@ services:
     profiles: [raft]
     command: [raft]
     environment:
-      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
+      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:?set it to a secret for this cluster}
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-raft-{}
 
@@ -44,7 +45,7 @@ services:
     profiles: [gossip]
     command: [gossip]
     environment:
-      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
+      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:?set it to a secret for this cluster}
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-gossip-{}
 
@@ -53,7 +54,7 @@ services:
     profiles: [hybrid]
     command: [hybrid]
     environment:
-      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
+      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:?set it to a secret for this cluster}
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-hybrid-{}
       SPLITBRAIN_CONFIG: '{"voters": ${VOTERS:-3}, "replace_after_ms": ${REPLACE_AFTER_MS:-30000}}'
@@ -64,7 +65,7 @@ services:
     profiles: [bft]
     command: [bft]
     environment:
-      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
+      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:?set it to a secret for this cluster}
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-bft-{}
       SPLITBRAIN_SIGNING_KEYS: /node/signing-keys

@@ -1,8 +1,8 @@
 """``python -m nodes SYSTEM --data DIR``: run one node of a reference system.
 
-By default the node speaks Maelstrom's protocol on stdin and stdout. With ``--listen HOST:PORT`` it uses a single TCP
-connection instead, and exits when that connection closes. With ``--tcp`` it connects directly to its peers and opens
-a port for clients. Every flag has an environment variable: ``--client-port`` is ``SPLITBRAIN_CLIENT_PORT``.
+By default the node speaks Maelstrom's protocol on stdin and stdout. With ``--tcp`` it connects directly to its peers
+and opens a port for clients, who all need the cluster's secret. Every flag has an environment variable:
+``--client-port`` is ``SPLITBRAIN_CLIENT_PORT``.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ import gc
 import importlib
 import os
 import signal
-import socket
 import sys
 import traceback
 from collections.abc import Callable
@@ -29,7 +28,7 @@ from nodes.maelstrom import FAILED, MaelstromNode
 from nodes.sampling import Sampler
 from nodes.startup import Settings
 from nodes.systems import ALIASES, SYSTEMS, System
-from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environment, port
+from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environment
 from splitbrain_io.errors import USAGE
 from splitbrain_io.platforms import is_linux
 
@@ -41,10 +40,9 @@ class Parser(argparse.ArgumentParser):
 
 
 class Options(NamedTuple):
-    """The parsed command line. If both ``listen`` and ``tcp`` are None, the node uses stdin and stdout."""
+    """The parsed command line. If ``tcp`` is None, the node uses stdin and stdout."""
 
     settings: Settings
-    listen: tuple[str, int] | None
     tcp: TcpConfig | None
 
 
@@ -69,7 +67,6 @@ def parse(arguments: list[str] | None) -> Options:
     parser.add_argument(
         "--signing-keys", type=Path, metavar="DIR", help="key directory, for systems that sign their messages"
     )
-    parser.add_argument("--listen", metavar="HOST:PORT", help="use TCP instead of stdin and stdout")
     parser.add_argument(
         "--power",
         action="store_true",
@@ -103,14 +100,14 @@ def parse(arguments: list[str] | None) -> Options:
             asked_together=system.answers is not one,
         )
         tcp = config_of(given, os.environ)
-        address = None
-        if given.listen is not None:
-            address = listening(given.listen)
     except ValueError as e:
         parser.error(str(e))
-    if tcp is not None and address is not None:
-        parser.error("--listen cannot be combined with --tcp; use --client-port")
-    return Options(settings, address, tcp)
+    if tcp is not None and system.make_keys is not None and given.signing_keys is None and not given.power:
+        parser.error(
+            f"{given.system} needs --signing-keys DIR, or anyone could sign as any node; "
+            "`python -m nodes.bft.keys` writes Tendermint's"
+        )
+    return Options(settings, tcp)
 
 
 def from_file(name: str) -> System:
@@ -137,21 +134,12 @@ def parameters(text: str) -> dict[str, Any]:
         raise ValueError(f"--config: expected a JSON object, got {text!r}: {e}") from e
 
 
-def listening(text: str) -> tuple[str, int]:
-    """Parse ``HOST:PORT``. Raises ValueError."""
-    host, _, number = text.rpartition(":")
-    try:
-        return host, port(number)
-    except ValueError as e:
-        raise ValueError(f"--listen: expected HOST:PORT, got {text!r}") from e
-
-
 def log(line: str) -> None:
     sys.stderr.write(line + "\n")
     sys.stderr.flush()
 
 
-async def serve(settings: Settings, address: tuple[str, int] | None) -> int:
+async def serve(settings: Settings) -> int:
     """Run the node until its input ends or a fatal error occurs. Return the exit status."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[int] = loop.create_future()
@@ -172,20 +160,7 @@ async def serve(settings: Settings, address: tuple[str, int] | None) -> int:
     channels: list[Channel] = []
     node = MaelstromNode(settings, channels, log, exit_with)
     loop.add_signal_handler(signal.SIGTERM, node.drain)
-    if address is None:
-        channels.append(Channel(0, 1, node.line, lambda: exit_with(0), node.tracer.flush))
-        return await _until(done, channels)
-    with socket.create_server(address) as server:
-        server.setblocking(False)
-        log(f"listening on {address[0]}:{server.getsockname()[1]}")
-        accepting = loop.create_task(_accept(server, channels, node, exit_with))
-        try:
-            return await _until(done, channels)
-        finally:
-            accepting.cancel()
-
-
-async def _until(done: asyncio.Future[int], channels: list[Channel]) -> int:
+    channels.append(Channel(0, 1, node.line, lambda: exit_with(0), node.tracer.flush))
     try:
         return await done
     finally:
@@ -193,24 +168,6 @@ async def _until(done: asyncio.Future[int], channels: list[Channel]) -> int:
             channel.close()
             if channel.dropped:
                 log(f"{channel.dropped} output lines were dropped because nothing read them")
-
-
-async def _accept(
-    server: socket.socket, channels: list[Channel], node: MaelstromNode, exit_with: Callable[[int], None]
-) -> None:
-    """Serve connections in turn until the one that sent ``init`` closes. The others count as port probes."""
-    loop = asyncio.get_running_loop()
-    while True:
-        connection, _ = await loop.sock_accept(server)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        ended = asyncio.Event()
-        fd = connection.fileno()
-        channels[:] = [Channel(fd, fd, node.line, ended.set, node.tracer.flush)]
-        await ended.wait()
-        connection.close()
-        if node.host is not None:
-            exit_with(0)
-            return
 
 
 def run(config: TcpConfig, settings: Settings) -> int:
@@ -239,7 +196,7 @@ def main(arguments: list[str] | None = None) -> int:
     try:
         if asked.tcp is not None:
             return run(asked.tcp, asked.settings)
-        return asyncio.run(serve(asked.settings, asked.listen))
+        return asyncio.run(serve(asked.settings))
     except OSError as e:
         log(f"python -m nodes: {e}")
         return FAILED

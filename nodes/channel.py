@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from nodes.lines import LineParser
 
@@ -21,7 +21,7 @@ class Channel:
     """Reads and writes lines on two file descriptors, without blocking.
 
     ``on_line`` gets each line that was read, without its newline. ``on_end`` is called once, at the end of input.
-    ``before_flush`` is called before output is written.
+    ``before_flush`` is called before output is written. ``parse`` turns what was read into lines, if it is encoded.
     """
 
     def __init__(
@@ -31,6 +31,7 @@ class Channel:
         on_line: Callable[[bytes], None],
         on_end: Callable[[], None],
         before_flush: Callable[[], None],
+        parse: Callable[[bytes], Sequence[bytes | None]] | None = None,
     ) -> None:
         self.dropped = 0
         """number of output lines that were lost because the other end did not read"""
@@ -40,7 +41,7 @@ class Channel:
         self._on_line = on_line
         self._on_end = on_end
         self._before_flush = before_flush
-        self._lines = LineParser(LINE_MAX)
+        self._parse = parse or LineParser(LINE_MAX).feed
         self._out = bytearray()
         self._scheduled = False
         self._closed = False
@@ -123,7 +124,7 @@ class Channel:
         if not data:
             self._end()
             return False
-        for line in self._lines.feed(data):
+        for line in self._parse(data):
             if self._closed:
                 return False
             if line is not None:

@@ -8,6 +8,7 @@ import subprocess
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -41,7 +42,7 @@ def start(
     command: Sequence[str], log: Path, environment: Mapping[str, str], cwd: Path | None = None
 ) -> Daemon:
     """Start a detached process in a new session, appending its output to ``log``."""
-    with log.open("ab") as output:
+    with open(log, "ab", opener=partial(os.open, mode=0o600)) as output:
         process = subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,

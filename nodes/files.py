@@ -134,7 +134,7 @@ class RealFiles:
 
     def _open(self, name: str, *, create: bool) -> int:
         # no O_APPEND: with it, pwrite on Linux ignores its offset
-        fd = os.open(self.path / name, os.O_WRONLY | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o644)
+        fd = os.open(self.path / name, os.O_WRONLY | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o600)
         os.lseek(fd, 0, os.SEEK_END)
         self._files[name] = fd
         return fd
@@ -146,10 +146,18 @@ class RealFiles:
 
 
 def make_directory(path: Path) -> None:
-    """Create a directory and its parents durably, unless it exists."""
-    path.mkdir(parents=True, exist_ok=True)
+    """Create a private directory and its parents durably, unless it exists."""
+    path.mkdir(0o700, parents=True, exist_ok=True)
     if not any(path.iterdir()):  # created just now, or by a process that was killed
         _sync_ancestors(path.resolve())
+
+
+def make_private(path: Path) -> None:
+    """Take away other users' access to a file, if this user owns it."""
+    status = path.stat()
+    if status.st_mode & 0o077 and status.st_uid == os.geteuid():
+        os.utime(path)  # a fleet takes a log for a restored one if it was changed long after it was modified
+        path.chmod(status.st_mode & 0o700)
 
 
 def write_atomically(path: Path, data: bytes, mode: int = 0o666, temporary: Path | None = None) -> None:

@@ -12,7 +12,7 @@ from nodes import panics
 from nodes.bad_disk import Trouble, TroubledFiles
 from nodes.clock import Clock
 from nodes.description import LED, Roles
-from nodes.files import Files, RealFiles
+from nodes.files import Files, RealFiles, make_private
 from nodes.host import Draws, Host
 from nodes.kernel import Core, Reply, Send, SigningCore, Trace
 from nodes.liar import Way
@@ -97,6 +97,9 @@ def open_host(
     try:
         path = settings.directory(node_id)
         files = RealFiles(path) if trouble is None else TroubledFiles(path, trouble)
+        for pattern in ("wal*", "summary*"):  # earlier releases let everybody read these
+            for file in path.glob(pattern):
+                make_private(file)
         wal = settings.log(files, settings.records)
         recovered = wal.recover()
     except Exception as e:

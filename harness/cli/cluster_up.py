@@ -107,7 +107,7 @@ def up(
     _warn(sut, spec)
     _suggest_commands(sut, started[0].name, name, store)
     if system in SYSTEMS:
-        _suggest_direct_request(system, started, cluster.client_keys)
+        _suggest_direct_request(system, started, cluster.key_file, cluster.client_keys)
     return OK
 
 
@@ -136,11 +136,7 @@ def _check_protocol(sut: SystemUnderTest, bug: str | None, config: dict[str, Any
 
 def _protocol_fields(sut: SystemUnderTest, nodes: int, env: str) -> dict[str, Any]:
     """Return the fields that let users connect to a protocol's nodes, and add as many nodes again."""
-    fields: dict[str, Any] = {
-        "nodes": nodes,
-        "seed": secrets.randbits(48),
-    }  # the nodes' secret follows from it
-    fields["env"] = env
+    fields: dict[str, Any] = {"nodes": nodes, "seed": secrets.randbits(48), "env": env}
     if traits_of(env).has_native_processes:
         fields["transport"] = "tcp"
     if sut.membership is not None:
@@ -177,16 +173,15 @@ def _suggest_commands(sut: SystemUnderTest, node: str, name: str, store: Path) -
         say(f"splitbrain cluster {command} {shlex.join(which)}".rstrip())
 
 
-def _suggest_direct_request(system: str, nodes: list[Node], keys: Path) -> None:
+def _suggest_direct_request(system: str, nodes: list[Node], key_file: Path, signing_keys: Path) -> None:
     """Show how a program sends a request to a reference cluster without Splitbrain's command."""
     described = SYSTEMS[system]
     if "write" not in described.requests or described.translate is not None:
         return
-    request = '{"type": "write", "msg_id": 1, "key": "x", "value": 5}'
+    ask = ["python", "-m", "nodes.tcp.ask", "--key-file", str(key_file)]
     addresses = [node.addresses[0] for node in nodes]
     if described.sign is None:
-        host, _, port = addresses[0].rpartition(":")
-        say(f"(echo '{request}'; sleep 1) | nc -q0 {host} {port}")
+        addresses = addresses[:1]
     else:
-        ask = ["python", "-m", "nodes.tcp.ask", "--signing-keys", str(keys), system, *addresses, request]
-        say(shlex.join(ask))
+        ask += ["--signing-keys", str(signing_keys)]
+    say(shlex.join([*ask, system, *addresses, '{"type": "write", "key": "x", "value": 5}']))

@@ -44,6 +44,8 @@ class Subject(msgspec.Struct, kw_only=True):
     """the fault interfaces that the run's schedule uses; None if any fault of its ``families`` may come"""
     client_keys: Path | None = None
     """where a real cluster that signs writes a key for its clients; None: they derive one that anybody can compute"""
+    secret: str = ""
+    """what a protocol's nodes require of peers and clients on a real cluster; "": a new one that is never stored"""
     on_message: Callable[[int, str, Any], None] | None = None
     """in simulation, called with the time, the sender and each message between nodes"""
     on_step: Callable[[int, str, Any, Any, list[Any], Any], None] | None = None

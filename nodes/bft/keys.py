@@ -101,25 +101,39 @@ def make(folders: Mapping[str, Path], chain: str) -> None:
 def exchange(shared: Path, folder: Path, member: str, members: Sequence[str], chain: str) -> bool:
     """Generate a member's key pair and exchange public keys with the other members through a shared directory.
 
+    The first member also generates the clients' key, in ``folder/clients``.
     The public keys are collected in ``shared``. Returns True when all members' keys are there and ``folder`` is
     complete; until then call this again. Every member can write to ``shared``, so a complete ``folder`` is never
     changed. Raises OSError or ValueError.
     """
+    is_first = member == members[0]
+    if (known := _publish(shared, folder, member, chain)).members:
+        if is_first:
+            shared.joinpath(f"{CLIENTS}.public").write_text(known.clients)
+        return True
+    if is_first:
+        _publish(shared, folder / CLIENTS, CLIENTS, chain)
+    found = {name: shared / f"{name}.public" for name in (*members, CLIENTS)}
+    keys = {name: path.read_text() for name, path in found.items() if path.exists()}
+    if len(keys) < len(found) or not all(keys.values()):
+        return False
+    clients = keys.pop(CLIENTS)
+    if is_first:
+        _write_public(folder / CLIENTS, Public(chain, keys, clients))
+    _write_public(folder, Public(chain, keys, clients))
+    return True
+
+
+def _publish(shared: Path, folder: Path, owner: str, chain: str) -> Public:
+    """Put an owner's public key into ``shared``, after generating it if need be. Return the keys that it knows."""
     if not (folder / PRIVATE).exists() or not _has_content(folder / PUBLIC):
         if _has_content(folder / PRIVATE):  # earlier releases wrote it first
             _write_public(folder, Public(chain, {}, ""))
         else:
             write(folder, Public(chain, {}, ""), new_key())
     known, private = read(folder)
-    shared.joinpath(f"{member}.public").write_text(public_key(private))
-    if known.members:
-        return True
-    found = {name: shared / f"{name}.public" for name in members}
-    keys = {name: path.read_text() for name, path in found.items() if path.exists()}
-    if len(keys) < len(members) or not all(keys.values()):
-        return False
-    _write_public(folder, Public(chain, keys, public_key(derived_key(chain, CLIENTS))))
-    return True
+    shared.joinpath(f"{owner}.public").write_text(public_key(private))
+    return known
 
 
 def main(arguments: list[str]) -> int:

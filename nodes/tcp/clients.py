@@ -1,4 +1,4 @@
-"""The client port, which speaks Maelstrom's protocol with one JSON object per line.
+"""What an authenticated client (guarded.py) speaks: Maelstrom's protocol, with one JSON object per line.
 
 A request is either an envelope ``{"src": ..., "dest": ..., "body": {...}}`` or a bare body, and its reply uses the
 same form. Bare bodies on one connection count as one client. Requests may be pipelined; replies can arrive out of

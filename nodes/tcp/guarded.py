@@ -64,7 +64,7 @@ class GuardedConnection(Connection):
             self._refuse(str(e))
         except FrameError:
             if self._step == self._hello and data.startswith(CLIENT_HELLO):  # the client will try without TLS
-                self._hang_up("this node runs without --encrypt")
+                self._hang_up("this node runs without TLS")
             else:
                 self._refuse("this port serves only clients that authenticate with the cluster's key")
 

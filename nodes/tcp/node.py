@@ -97,6 +97,7 @@ class Node:
         self._inbound = InboundLinks(self, self._signed)
         self._unsigned: UnsignedPeers | None = None
         self._tls: tls.Encryption | None = None
+        self._client_tls: tls.Encryption | None = None
         self._servers: list[Listener] = []
         self._links: dict[str, Outgoing] = {}
         self._directory = settings.directory(config.node)
@@ -114,6 +115,9 @@ class Node:
             self._roster = Roster.read(directory)
             if self._roster.outdated:
                 raise ValueError(f"the data directory is an outdated copy: {self._roster.outdated}")
+        # Before the log exists, or a crash would leave what looks like an earlier release's directory.
+        if config.encrypt and not earlier and not (directory / tls.POLICY).exists():
+            tls.write_policy(directory, tls.Policy(required=True))
         self._host, recovered = open_host(
             self._settings,
             config.node,
@@ -132,18 +136,16 @@ class Node:
             self._unsigned = UnsignedPeers(directory, config.peers, config.unsigned_peers, earlier=earlier)
             if unsigned := list(self._unsigned):
                 self.log.warning("unsigned_links_accepted", peers=unsigned)
-            if self._settings.signing_keys is None:
-                self.log.warning(
-                    "keys_not_secret", reason="without --signing-keys, anyone can sign as any node"
-                )
         if config.roster:  # first, because whoever sees the ports open reads the roster
             self._roster.begin(config.node, config.addresses[config.node])
             self._roster.save(directory)
-        if config.encrypt or config.tls is not None:
+        self._distrusts = self._host.identity is not None and not self._settings.power
+        if config.encrypt:
+            self._tls = self._client_tls = tls.Encryption(None, directory, self.log)
+            if (self._distrusts and config.is_encryption_explicit) or config.tls is not None:
+                self._tls.policy = tls.Policy(required=True)
+        if config.tls is not None:
             self._tls = tls.Encryption(config.tls, directory, self.log)
-        self._distrusts = self._host.identity is not None and config.guarded and not self._settings.power
-        if self._distrusts and self._tls is not None:
-            self._tls.policy = tls.Policy(required=True)
         self._listen()
         for peer in config.peers:
             self._link(peer)
@@ -354,11 +356,9 @@ class Node:
 
     def _client(self) -> ReadingProtocol:
         c = self.config
-        if not c.guarded:
-            return Connection(self, c.node)
         acceptor = Acceptor(c.key, c.cluster, "", None, os.urandom(NONCE_BYTES))
         connection = GuardedConnection(self, c.node, acceptor, self.log)
-        return tls.Layer(self._tls, connection) if self._tls is not None and c.encrypt else connection
+        return connection if self._client_tls is None else tls.Layer(self._client_tls, connection)
 
     def connected(self, connection: Connection) -> str:
         self._connections.add(connection)
@@ -460,8 +460,8 @@ class Node:
 
     def _encryption(self, required: object) -> Body:
         """Handle ``splitbrain_encryption``: report the policy, after setting it if the request has ``required``."""
-        if self._tls is None or not (self.config.encrypt and self.config.guarded):
-            return error(NOT_SUPPORTED, f"{tls.REQUEST} requires --encrypt and --guarded")
+        if self._tls is None or self.config.tls is not None:
+            return error(NOT_SUPPORTED, f"{tls.REQUEST} is not served with --no-encrypt or --tls-cert")
         if not isinstance(required, bool | None):
             return error(MALFORMED_REQUEST, f"{tls.REQUEST}: expected required to be true or false")
         if required is not None:

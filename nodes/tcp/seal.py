@@ -139,13 +139,14 @@ class Dialler:
         self._key = key
         self._identity = identity
         self._hello = Hello(VERSION, cluster, src, dst, nonce)
+        self._answers_key: bytes
 
     def hello(self) -> bytes:
         return _encode(self._hello)
 
     def prove(self, body: bytes, channel: Channel | None = None) -> tuple[bytes, Sealer]:
         """Verify the peer's challenge. Return the response and a ``Sealer`` for sending. Raises RefusedError."""
-        challenge, channel, dst = _step(body, Challenge), channel or Channel(), self._hello.dst
+        challenge, channel, dst = _step(body, Challenge), channel or Channel(), self._hello.dst or "the node"
         key = channel.bind(self._key)
         if not compare_digest(challenge.tag, _tag(key, "acceptor", self._hello, challenge.nonce)):
             relayed = ", or the connection is intercepted" if channel.certificate else ""
@@ -154,12 +155,17 @@ class Dialler:
             raise RefusedError(f"{dst} supports TLS, but something on the way blocks it")
         tag = _tag(key, "dialler", self._hello, challenge.nonce)
         proof = Proof(tag)
+        self._answers_key = _tag(key, "answers", self._hello, challenge.nonce, 32)
         if self._identity is not None and challenge.share is not None:
             exchange = Exchange()
             key = _link_key(key, exchange, challenge.share)
             signature = self._identity.sign_link(_signed(self._hello, challenge, exchange.share))
             proof = Proof(tag, exchange.share, signature)
         return _without_absent(proof), Sealer(_tag(key, "session", self._hello, challenge.nonce, 32))
+
+    def opener(self) -> Opener:
+        """Return an ``Opener`` for the frames that a node sends back to its client. Call this after ``prove``."""
+        return Opener(self._answers_key)
 
 
 class Acceptor:

@@ -19,6 +19,7 @@ Address = tuple[str, int]
 
 PREFIX = "SPLITBRAIN_"
 KEY_VARIABLE = PREFIX + "KEY"
+CLUSTER = "splitbrain"
 
 
 class Tls(msgspec.Struct, frozen=True):
@@ -67,10 +68,10 @@ class TcpConfig(msgspec.Struct, frozen=True):
     """the nodes in the address book that are not members, and this node if it is not one"""
     own: Address | None
     """the address at which other nodes dial this one; None if this node does not know it"""
-    guarded: bool
-    """whether clients must authenticate with the cluster's key"""
-    encrypt: bool = False
-    """whether the node makes its own certificate, for peers and for clients that authenticate"""
+    encrypt: bool = True
+    """whether the node makes its own certificate: for clients, and for peers unless it has ``tls``"""
+    is_encryption_explicit: bool = False
+    """whether the command line asks for that. A validator then requires TLS whatever its data directory says"""
     unsigned_peers: tuple[str, ...] = ()
     """peers that may dial without proving their signing keys"""
     seeds: tuple[str, ...] = ()
@@ -119,9 +120,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     tcp.add_argument("--peer-port", type=port, help="port for peers; default: this node's port in --peers")
     tcp.add_argument("--client-port", type=port, default=0, help="port for clients; 0 picks a free port")
-    tcp.add_argument(
-        "--guarded", action="store_true", help="serve only clients that authenticate with the cluster's key"
-    )
+    # Clients always authenticate. The harness passes this to every version, because earlier ones need it.
+    tcp.add_argument("--guarded", action="store_true", help=argparse.SUPPRESS)
     tcp.add_argument(
         "--roster",
         action="store_true",
@@ -139,7 +139,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="write the node's listening ports to this file",
     )
     tcp.add_argument(
-        "--cluster", default="splitbrain", metavar="ID", help="reject peers with a different cluster ID"
+        "--cluster",
+        default=CLUSTER,
+        metavar="ID",
+        help="reject peers and clients with a different cluster ID",
     )
     tcp.add_argument(
         "--key-file",
@@ -149,8 +152,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     tcp.add_argument(
         "--encrypt",
-        action="store_true",
-        help="use TLS with peers and --guarded clients; the shared secret vouches for a self-signed certificate",
+        action=argparse.BooleanOptionalAction,
+        help="use TLS (the default); the shared secret vouches for a self-signed certificate",
     )
     tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="certificate for mutual TLS between peers")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
@@ -164,7 +167,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--drain-s", type=float, default=2.0, help="seconds allowed for finishing requests after SIGTERM"
     )
     tcp.add_argument(
-        "--replays", action="store_true", help="for test harnesses: deliver replayed frames as messages"
+        "--replays",
+        action="store_true",
+        help="for test harnesses: deliver replayed frames as messages; implies --no-encrypt",
     )
     tcp.add_argument(
         "--profile", type=Path, metavar="FILE", help="write a sampling profile (nodes/sampling.py)"
@@ -231,11 +236,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     if unknown := sorted(set(unsigned) - set(known)):
         raise ValueError(f"--unsigned-peers: {unknown[0]} is not in --peers")
     tls = _tls(given)
-    secret = _secret(given, environment, tls)
-    if given.guarded and not secret:
-        raise ValueError(
-            f"--guarded requires a secret for authenticating clients, in {KEY_VARIABLE} or --key-file"
-        )
+    secret = read_secret(given.key_file, environment)
     return TcpConfig(
         node=given.node,
         peers=book,
@@ -253,8 +254,8 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         members=members,
         spares=tuple(name for name in known if name not in members),
         own=own,
-        guarded=given.guarded,
-        encrypt=given.encrypt,
+        encrypt=not given.replays if given.encrypt is None else given.encrypt,
+        is_encryption_explicit=bool(given.encrypt),
         unsigned_peers=unsigned,
         seeds=tuple(seeds),
         roster=given.roster,
@@ -292,21 +293,18 @@ def _tls(given: argparse.Namespace) -> Tls | None:
         return None
     if not all(files):
         raise ValueError("--tls-cert, --tls-key and --tls-ca must be given together")
-    if given.encrypt:
-        raise ValueError("--encrypt and --tls-cert are mutually exclusive")
     return Tls(*files)
 
 
-def _secret(given: argparse.Namespace, environment: Mapping[str, str], tls: Tls | None) -> bytes:
-    if given.key_file is not None:
+def read_secret(key_file: Path | None, environment: Mapping[str, str]) -> bytes:
+    """Return the cluster's secret, from the file if there is one. Raises ValueError."""
+    if key_file is not None:
         try:
-            secret = given.key_file.read_bytes().strip()
+            secret = key_file.read_bytes().strip()
         except OSError as e:
-            raise ValueError(f"--key-file: {given.key_file}: {e.strerror}") from e
+            raise ValueError(f"--key-file: {key_file}: {e.strerror}") from e
     else:
         secret = environment.get(KEY_VARIABLE, "").encode()
-    if not secret and tls is None:
-        raise ValueError(
-            f"peer connections need a shared secret (in {KEY_VARIABLE} or --key-file) or mutual TLS"
-        )
-    return bytes(secret)
+    if not secret:
+        raise ValueError(f"the cluster's shared secret is missing; set {KEY_VARIABLE} or pass --key-file")
+    return secret

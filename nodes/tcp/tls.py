@@ -1,8 +1,8 @@
 """TLS for a node's connections, with certificates from an authority or with one that the node makes itself.
 
 Nobody verifies a self-signed certificate. Instead, the handshake of seal.py runs inside TLS and binds it to the
-cluster's key. Earlier releases speak no TLS, so such a node also allows unencrypted connections until its ``Policy``
-requires encryption.
+cluster's key. A new node requires TLS. One whose data directory is from an earlier release may have peers and clients
+without TLS, so it also allows unencrypted connections until its ``Policy`` requires encryption.
 
 ``Layer`` replaces asyncio's TLS, which cannot serve both kinds of connection on one port, takes 256 KiB for each,
 and costs more per message.
@@ -21,7 +21,7 @@ from typing import Annotated, Any, cast
 
 import msgspec
 
-from nodes.files import in_memory, write_atomically
+from nodes.files import in_memory, make_directory, write_atomically
 from nodes.tcp.log import Log
 from nodes.tcp.reading import ReadingProtocol
 from nodes.tcp.seal import Channel
@@ -51,12 +51,12 @@ class Encryption:
     def __init__(self, files: Tls | None, directory: Path, log: Log) -> None:
         self.log = log
         self.unencrypted: set[asyncio.Transport] = set()
-        self._path = directory / POLICY
+        self._directory = directory
         self.certificate = b""
         """the self-signed certificate; empty if the node has one from an authority"""
         if files is None:
             self.certificate, self.accepting, self.dialling = _self_signed()
-            self.policy = read_policy(self._path)
+            self.policy = read_policy(directory / POLICY)
         else:
             self.accepting = files.context(ssl.Purpose.CLIENT_AUTH)
             self.dialling = files.context(ssl.Purpose.SERVER_AUTH)
@@ -70,12 +70,18 @@ class Encryption:
         """Store and enforce a policy unless it is outdated. Return whether it was new. Raises OSError."""
         if policy <= self.policy:
             return False
-        write_atomically(self._path, msgspec.json.encode(policy) + b"\n")
+        write_policy(self._directory, policy)
         self.policy = policy
         self.log.info("encryption", required=policy.required)
         for layer in list(self.unencrypted) if policy.required else ():
             layer.abort()
         return True
+
+
+def write_policy(directory: Path, policy: Policy) -> None:
+    """Store a policy in a node's data directory, which need not exist yet. Raises OSError."""
+    make_directory(directory)
+    write_atomically(directory / POLICY, msgspec.json.encode(policy) + b"\n")
 
 
 def read_policy(path: Path) -> Policy:
@@ -99,14 +105,21 @@ def _self_signed() -> tuple[bytes, ssl.SSLContext, ssl.SSLContext]:
     always = datetime(2000, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, tzinfo=UTC)
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *always)
     certificate, pem = builder.sign(key, hashes.SHA256()), serialization.Encoding.PEM
-    accepting, dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    accepting = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     with in_memory(private + certificate.public_bytes(pem)) as path:  # ssl reads only files
         accepting.load_cert_chain(path)
-    accepting.minimum_version = dialling.minimum_version = ssl.TLSVersion.TLSv1_3
+    accepting.minimum_version = ssl.TLSVersion.TLSv1_3
     accepting.num_tickets = 0
-    dialling.check_hostname, dialling.verify_mode = False, ssl.CERT_NONE
-    return certificate.public_bytes(serialization.Encoding.DER), accepting, dialling
+    return certificate.public_bytes(serialization.Encoding.DER), accepting, dialling_context()
+
+
+def dialling_context() -> ssl.SSLContext:
+    """Return a context that accepts any certificate, which the handshake of seal.py must then vouch for."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 class Layer(ReadingProtocol):

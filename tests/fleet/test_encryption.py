@@ -45,7 +45,7 @@ def nodes(tmp_path_factory):
 
         def start(name, where, *flags):
             book = f"n0=127.0.0.1:{first},n1={where}"
-            node = Node(name, folder, book, "--guarded", "--encrypt", *flags, system="notes")
+            node = Node(name, folder, book, *flags, system="notes")
             stack.callback(node.process.wait)
             stack.callback(node.process.kill)
             return node
@@ -182,13 +182,13 @@ def setting(call):
 @pytest.mark.parametrize("strategy", ["raft", "hybrid"])
 def test_the_setting_is_shown_and_outlasts_a_restart(call, tmp_path, strategy):
     try:
-        assert "unencrypted connections: accepted" in call("fleet", "up", "--strategy", strategy).out
+        assert "unencrypted connections: rejected" in call("fleet", "up", "--strategy", strategy).out
         refused(call("fleet", "encryption", "on"), "required", "optional")
-        assert call("fleet", "encryption", "required").code == 0
-        assert "unencrypted connections: rejected" in call("fleet", "up", "--restart").out
-        assert call("fleet", "encryption").out.splitlines()[1].split()[1:] == ["required", "0"]
         assert call("fleet", "encryption", "optional").code == 0
-        assert setting(call) == "optional"
+        assert "unencrypted connections: accepted" in call("fleet", "up", "--restart").out
+        assert call("fleet", "encryption").out.splitlines()[1].split()[1:] == ["optional", "0"]
+        assert call("fleet", "encryption", "required").code == 0
+        assert setting(call) == "required"
     finally:
         Local(tmp_path).stop()
 
@@ -203,7 +203,6 @@ def test_a_machine_joins_a_fleet_that_requires_encryption(call, tmp_path, monkey
             stack.callback(local.stop)
         monkeypatch.chdir(first.root.parent)
         assert call("fleet", "up", "--strategy", strategy).code == 0
-        assert call("fleet", "encryption", "required").code == 0
         seed = Addresses.of(next(iter(first.processes.values())).address).client
         monkeypatch.chdir(second.root.parent)
         assert call("fleet", "up", "--join", seed, "--key-file", str(first.root / "key")).code == 0

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import signal
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -153,21 +152,6 @@ def test_a_client_that_does_not_read_does_not_stop_the_node(node: Node) -> None:
         assert node.hear()["type"] == "splitbrain_clock_ok"
 
 
-def test_over_tcp(tmp_path: Path) -> None:
-    node = Node("--data", str(tmp_path), "--listen", "127.0.0.1:0")
-    assert node.process.stderr is not None
-    port = int(node.process.stderr.readline().rpartition(b":")[2])
-    socket.create_connection(("127.0.0.1", port)).close()  # a probe
-    with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rwb") as stream:
-        stream.write(
-            b'{"src":"c1","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}\n'
-        )
-        stream.flush()
-        assert json.loads(stream.readline())["body"]["type"] == "init_ok"
-    assert node.process.wait(120) == 0
-    node.kill()
-
-
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -179,7 +163,6 @@ def test_over_tcp(tmp_path: Path) -> None:
             ["raft", "--data", "x", "--config", '{"colour": 1}'],
             "unknown field `colour`",
         ),
-        (["raft", "--data", "x", "--listen", "here"], "--listen: expected HOST:PORT, got 'here'"),
     ],
 )
 def test_bad_usage_is_one_line(

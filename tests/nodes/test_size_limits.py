@@ -23,7 +23,7 @@ from tests.fleet.processes import until
 from tests.harness.live import clusters
 from tests.nodes.nesting import nested
 from tests.nodes.stdio_node import Node as StdioNode
-from tests.nodes.tcp.processes import MSG_IDS, PATIENCE_S, STEADY, Client, Node, leader, patient
+from tests.nodes.tcp.processes import MSG_IDS, PATIENCE_S, STEADY, Node, Stranger, leader, patient
 
 pytestmark = pytest.mark.nightly
 
@@ -45,7 +45,8 @@ def start(tmp_path):
             ports = {f"n{i}": port for i, port in enumerate(free_ports(size))}
             book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
             config = LONG_TIMEOUTS if system == "raft" and size > 1 else ()
-            nodes = [Node(name, tmp_path, book, *config, *flags, system=system) for name in ports]
+            testing = ("--power",) if system == "bft" else ()  # with keys that anyone can derive
+            nodes = [Node(name, tmp_path, book, *config, *flags, *testing, system=system) for name in ports]
             for node in nodes:
                 stack.callback(node.process.wait)
                 stack.callback(node.process.kill)
@@ -81,7 +82,7 @@ def largest_value(system):
     return "v" * (REQUEST_MAX - size_of(signed(system, 1, write(""))))
 
 
-@pytest.mark.parametrize("flags", [(), ("--encrypt",)], ids=["plain", "encrypted"])
+@pytest.mark.parametrize("flags", [("--no-encrypt",), ()], ids=["plain", "encrypted"])
 @pytest.mark.parametrize("system", SIZES)
 def test_a_request_at_each_limit_reaches_every_node(start, system, flags):
     nodes = start(system, SIZES[system], *flags)
@@ -259,7 +260,7 @@ def test_a_members_name_and_address(start):
 def test_a_frame_before_authentication(start):
     (node,) = start("raft", 1)
     for size in (4 * KIB, 4 * KIB + 1):
-        stranger = Client(node.ports["peer"])
+        stranger = Stranger(node.ports["peer"])
         stranger.socket.sendall(frame(bytes(size)))
         with suppress(ConnectionResetError):
             stranger.file.read()
@@ -269,6 +270,6 @@ def test_a_frame_before_authentication(start):
 def test_a_request_for_metrics(start):
     (node,) = start("raft", 1)
     for size, is_served in ((8 * KIB, True), (8 * KIB + 1, False)):
-        client = Client(node.ports["metrics"])
+        client = Stranger(node.ports["metrics"])
         client.socket.sendall(b"GET /metrics HTTP/1.0\r\nPadding:".ljust(size - 4) + b"\r\n\r\n")
         assert (b"200 OK" in client.file.read()) == is_served

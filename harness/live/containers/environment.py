@@ -103,7 +103,7 @@ class Containers:
         self._host = host
         self._image = image
         self._streams = streams
-        self._secret = secret_of(streams)
+        self._secret = secret_of(subject)
         self._names = spec.node_names()
         self._network, self._addresses = network, network.addresses
         self._remotes: dict[str, LocalRemote] = {}
@@ -163,7 +163,9 @@ class Containers:
             secret=self._secret,
         )
         slot = GatedSlot(name, folder, program, self)
-        return Member(ContainerRunner(name, folder, program, slot, self._exits.watch), TcpChannel(slot))
+        return Member(
+            ContainerRunner(name, folder, program, slot, self._exits.watch), TcpChannel(slot, self._secret)
+        )
 
     def _links(self, name: str, folder: Path, incarnation: int) -> list[str]:
         del incarnation

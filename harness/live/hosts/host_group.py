@@ -70,7 +70,7 @@ class Fleet:
         self._found = found
         self._machines = found.machines
         self._book = {n: (m.host.at, m.host.peer_port) for n, m in self._machines.items()}
-        self._secret = secret_of(streams)
+        self._secret = secret_of(subject)
         self._held: list[str] = []
         self._lost: dict[str, str] = {}
         self._troubles: dict[str, str] = {}
@@ -155,7 +155,7 @@ class Fleet:
         links = partial(self._links, name)
         program = ProtocolProgram(name, builds, self._streams, f"{machine.run}/{name}", links=links)
         runner = HostRunner(name, node_folder(self._folder, name), program, machine, self)
-        return Member(runner, TcpChannel(runner))
+        return Member(runner, TcpChannel(runner, self._secret))
 
     def _links(self, name: str, incarnation: int) -> list[str]:
         machine = self._machines[name]

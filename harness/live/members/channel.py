@@ -148,9 +148,9 @@ class ClientPort(Protocol):
 class TcpChannel(Channel):
     """A connection to the client port of a protocol's node. The node has its own links to its peers."""
 
-    def __init__(self, port: ClientPort) -> None:
+    def __init__(self, port: ClientPort, secret: str) -> None:
         self.port = port
-        self._connection = Connection(self._received, lambda: self.runner.up)
+        self._connection = Connection(self._received, lambda: self.runner.up, secret)
 
     async def open(self) -> None:
         loop = asyncio.get_running_loop()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -11,6 +12,7 @@ import msgspec
 
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
+from harness.planning.subject import Subject
 from nemeses.types.upgrade import NEW, OLD
 
 
@@ -106,9 +108,9 @@ class ProtocolProgram(Program):
         return self._builds[self.version or NEW]
 
 
-def secret_of(streams: Streams) -> str:
-    """Draw the secret that the nodes of a run share. Each call returns another."""
-    return f"{streams.stream('secret').bits():016x}"
+def secret_of(subject: Subject) -> str:
+    """Return a secret for the nodes of a run to share. It must not follow from the seed, which is easy to guess."""
+    return subject.secret or secrets.token_hex(32)
 
 
 def system_arguments(spec: RunSpec, members: tuple[str, ...] = ()) -> list[str]:
@@ -127,7 +129,7 @@ def system_arguments(spec: RunSpec, members: tuple[str, ...] = ()) -> list[str]:
 def tcp_arguments(name: str, book: Mapping[str, tuple[str, int]], signing_keys: str | None) -> list[str]:
     """Return the flags with which a node reaches the peers in an address book, and finds its keys if it has any."""
     peers = ",".join(f"{peer}={host}:{port}" for peer, (host, port) in book.items())
-    arguments = ["--tcp", "--node", name, "--peers", peers, "--replays"]
+    arguments = ["--tcp", "--node", name, "--peers", peers, "--replays", "--guarded"]
     if signing_keys is not None:
         arguments += ["--signing-keys", signing_keys]
     return arguments

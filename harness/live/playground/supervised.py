@@ -20,7 +20,7 @@ from harness.errors import UsageError, nearest, one_line
 from harness.live.faults import lazyfs
 from harness.live.members.last_words import last_line
 from harness.live.playground.messages import Answer, Command, Kind, Node
-from harness.live.playground.supervisor import CLIENT_KEYS, LOG, SPEC, planned_cluster, socket_path
+from harness.live.playground.supervisor import CLIENT_KEYS, KEY, LOG, SPEC, planned_cluster, socket_path
 from harness.live.third_party.conversation import CLOSE_S, reply_to
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
@@ -53,6 +53,8 @@ class Supervised:
         self.folder = folder.absolute()
         self.client_keys = self.folder / CLIENT_KEYS
         """the directory with the keys by which clients sign, if the protocol has any"""
+        self.key_file = self.folder / KEY
+        """the secret that a protocol's nodes require of clients"""
 
     def exists(self) -> bool:
         """Return whether such a cluster was started, and has not been removed. It may have ended."""
@@ -85,7 +87,7 @@ class Supervised:
         is_protocol = planned_cluster(spec).adapter is None
         self.clear()
         try:
-            # The seed gives away the secret of a protocol's nodes. Other systems' nodes may run as other users.
+            # A protocol's nodes keep their keys here. Other systems' nodes may run as other users.
             self.folder.mkdir(mode=0o700 if is_protocol else 0o777, parents=True)
         except OSError as e:
             hint = "; use another --name, or `cluster down` with its --env" if self.folder.exists() else ""

@@ -41,11 +41,13 @@ from nemeses.fault import Fault
 from nemeses.overlap import Claims, FaultView
 from nemeses.port import NetworkPort, TrafficPort
 from nemeses.types.disk import DAMAGES
+from nodes.files import write_atomically
 
 SPEC = "spec.json"
 SOCKET = "control"
 LOG = "supervisor.log"
 CLIENT_KEYS = "signing-keys/clients"
+KEY = "key"
 PREPARED = ("clock", "power-loss", "lose-reply", "membership")
 """fault types that change how a cluster starts, so that the user must announce them"""
 PREPARED_FOR_PROTOCOLS = ("membership",)
@@ -96,6 +98,9 @@ class Supervisor:
         self._starter = starter
         self._planned = planned_cluster(msgspec.json.decode((folder / SPEC).read_bytes(), type=RunSpec))
         self._planned.client_keys = folder / CLIENT_KEYS
+        if self._planned.adapter is None:
+            self._planned.secret = secrets.token_hex(32)
+            write_atomically(folder / KEY, f"{self._planned.secret}\n".encode(), 0o600)
         self._stream = Streams(secrets.randbits(32)).stream("faults")
         self._faults: list[Injected] = []
         self._changing = asyncio.Lock()

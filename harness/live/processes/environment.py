@@ -86,7 +86,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         if spec.transport == "tcp"
         else None
     )
-    secret = secret_of(streams)
+    secret = secret_of(subject)
 
     def member(name: str) -> Member:
         home = node_folder(folder, name)
@@ -104,7 +104,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
             runner = process(protocol(), piped=True)
             return Member(runner, StdioChannel(runner.pipes))
         ports = LocalPorts(name, home, proxies)
-        return Member(process(protocol(links=ports.arguments, secret=secret)), TcpChannel(ports))
+        return Member(process(protocol(links=ports.arguments, secret=secret)), TcpChannel(ports, secret))
 
     try:
         if proxies is not None:

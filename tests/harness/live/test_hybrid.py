@@ -78,10 +78,11 @@ def test_a_destroyed_leader_is_not_replaced_before_the_waiting_time(monkeypatch)
 
 @pytest.mark.nightly
 @pytest.mark.needs("compose")
-def test_the_compose_profile(engine) -> None:
+def test_the_compose_profile(engine, tmp_path: Path) -> None:
     project = f"splitbrain-test-{os.getpid()}"
     variables = {"NODES": "4", "REPLACE_AFTER_MS": "1000", "NODE_IMAGE": ensure(engine)}
-    environment = {**os.environ, **variables, "COMPOSE_PROJECT_NAME": project}
+    environment = {**os.environ, **variables, "COMPOSE_PROJECT_NAME": project, "SPLITBRAIN_KEY": "secret"}
+    (tmp_path / "key").write_text("secret")
 
     def compose(*words: str) -> str:
         command = ["docker-compose", "-f", str(COMPOSE), "--profile", "hybrid", *words]
@@ -89,7 +90,8 @@ def test_the_compose_profile(engine) -> None:
 
     try:
         compose("up", "-d")
-        with Fleet(compose("port", "--index", "4", "hybrid", "7200").strip(), patience_s=60) as fleet:
+        address = compose("port", "--index", "4", "hybrid", "7200").strip()
+        with Fleet(address, str(tmp_path / "key"), patience_s=60) as fleet:
             fleet.add("job")
             assert fleet.topology()["voters"] == ["n0", "n1", "n2"]
             engine.containers.get(f"{project}-hybrid-1").remove(force=True)

@@ -32,6 +32,7 @@ from nodes.bft.messages import (
 )
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
+from tests.nodes.tcp.processes import Client
 from tests.nodes.tcp.validators import validator
 
 ROOT = Path(__file__).parents[3]
@@ -64,7 +65,7 @@ class Target:
         self.ports_file, self.data = folder / "ports.json", folder / "data"
         command = [sys.executable, "-m", "nodes", "bft", "--tcp", "--node", "n0", "--peers", ",".join(book)]
         command += ["--peer-port", "0", "--metrics-port", "0", "--ports-file", str(self.ports_file)]
-        command += ["--data", str(self.data)]
+        command += ["--data", str(self.data), "--power", "--no-encrypt"]
         with (folder / "log").open("wb") as log:
             environment = {**os.environ, "SPLITBRAIN_KEY": "secret"}
             self.process = subprocess.Popen(command, stderr=log, env=environment, cwd=ROOT)
@@ -189,7 +190,7 @@ def strangers(target, draw):
 def attack(target, count):
     draw = Streams(7).stream("hostile")
     link, sealer = target.link()
-    client = target.connect("client")
+    client = Client(target.ports["client"])
     for number in range(count):
         if number % 200 == 0:
             strangers(target, draw)
@@ -201,10 +202,10 @@ def attack(target, count):
         if number % 4:
             link.sendall(sealer.seal(encode(lies(draw))))
         else:
-            client.sendall(lines(draw) + b"\n")
-            client.recv(1 << 16)
+            client.socket.sendall(lines(draw) + b"\n")
+            client.file.readline()
     link.close()
-    client.close()
+    client.socket.close()
 
 
 @pytest.mark.parametrize("count", [1_000, pytest.param(100_000, marks=pytest.mark.nightly)])

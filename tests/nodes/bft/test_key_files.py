@@ -63,3 +63,14 @@ def test_a_key_directory_is_never_overwritten(tmp_path):
     with pytest.raises(FileExistsError):
         keys.make({"n0": tmp_path / "own"}, "another")
     assert start(tmp_path) == private
+
+
+def test_replicas_agree_on_a_client_key_that_only_the_first_holds(tmp_path):
+    def exchange(name):
+        return keys.exchange(tmp_path, tmp_path / name, name, ["n0", "n1"], "chain")
+
+    assert [exchange("n1"), exchange("n0"), exchange("n1")] == [False, True, True]
+    public, private = keys.read(tmp_path / "n0" / keys.CLIENTS)
+    assert keys.read(tmp_path / "n1")[0] == public
+    assert public.clients == ed25519.public_key(private) != keys.derived("chain", []).clients
+    assert not (tmp_path / "n1" / keys.CLIENTS).exists()

@@ -27,7 +27,7 @@ def test_a_node_that_is_not_initialised_promises_nothing(tmp_path):
 
 def test_a_draining_node_promises_nothing(tmp_path):
     book = ",".join(f"n{i}=127.0.0.1:{port}" for i, port in enumerate(free_ports(4)))
-    node = Node("n0", tmp_path, book, "--drain-s", str(PATIENCE_S), system="bft")
+    node = Node("n0", tmp_path, book, "--drain-s", str(PATIENCE_S), "--power", system="bft")
     try:
         client = node.connect()
         client.send({"src": "c1", "body": {**sign({}, "c1", 1, write(1)), "msg_id": 1}})  # keeps it draining

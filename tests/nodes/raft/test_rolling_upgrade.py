@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 
 from harness.live.ports import free_ports
-from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, leader, patient
+from nodes.tcp.seal import RefusedError
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, Stranger, leader, patient
 
 FIRST, WITH_SNAPSHOTS = "ed555e2", "c7ec365"
 ROOT = Path(__file__).parents[3]
@@ -39,6 +40,13 @@ def release(request, tmp_path):
     return {"PYTHONPATH": str(tree), "PYTHONSAFEPATH": "1"}
 
 
+class FirstNode(Node):
+    """A node of the release that cannot authenticate clients."""
+
+    def connect(self):
+        return Stranger(self.ports["client"])
+
+
 def ask(node, **body):
     """Repeat a request until it is answered: the release drops what it forwarded to a leader that is gone."""
     for _ in range(30):
@@ -59,7 +67,7 @@ def ask(node, **body):
 def test_no_write_is_lost_and_snapshots_wait_for_the_last_old_member(tmp_path, release):
     names = ("n0", "n1", "n2")
     book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(names, free_ports(3), strict=True))
-    nodes = {name: Node(name, tmp_path, book, **release) for name in names}
+    nodes = {name: FirstNode(name, tmp_path, book, **release) for name in names}
     keys = count()
 
     def write():
@@ -108,7 +116,7 @@ def write_until(stop, nodes, acknowledged):
         if stop.wait(0.01):
             return
         node = nodes[f"n{key % 3}"]
-        with suppress(OSError, ValueError):
+        with suppress(OSError, ValueError, RefusedError):
             client = Client(json.loads(node.ports_file.read_text())["client"])
             with client.socket, client.file:
                 body = {"type": "write", "key": key, "value": -key, "msg_id": key}

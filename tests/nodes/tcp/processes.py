@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import io
 import itertools
 import json
 import os
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import time
@@ -23,6 +25,9 @@ from fleet.folder import Cluster
 from fleet.session import Session
 from fleet.wire import Blocking
 from harness.live.ports import free_ports
+from nodes.tcp.client_session import ClientSession
+from nodes.tcp.seal import Channel
+from nodes.tcp.tls import dialling_context
 
 PATIENCE_S = 120
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("SPLITBRAIN_")}
@@ -52,7 +57,13 @@ class Node:
         command += ["--data", str(self.folder / "data"), "--ports-file", str(self.ports_file)]
         command += ["--metrics-port", "0", *extra]
         self._command = command
-        self._environment = {**ENVIRONMENT, "SPLITBRAIN_KEY": "secret", **variables}
+        # Earlier releases authenticate clients only if told to.
+        self._environment = {
+            **ENVIRONMENT,
+            "SPLITBRAIN_KEY": "secret",
+            "SPLITBRAIN_GUARDED": "1",
+            **variables,
+        }
         self.start()
 
     def start(self) -> None:
@@ -95,10 +106,43 @@ class Node:
         return self.process.wait(PATIENCE_S)
 
 
+class Authenticated(io.RawIOBase):
+    """A connection to a client port that is used like a socket. It has TLS if the node has."""
+
+    def __init__(self, port: int, secret: bytes = b"secret") -> None:
+        dial = ("127.0.0.1", port), PATIENCE_S
+        try:
+            self._socket = dialling_context().wrap_socket(socket.create_connection(*dial))
+            channel = Channel(self._socket.getpeercert(binary_form=True))
+        except ssl.SSLError, ConnectionResetError:
+            self._socket, channel = socket.create_connection(*dial), Channel()
+        self.settimeout = self._socket.settimeout
+        self._session = ClientSession(secret, self._socket.sendall, channel=channel)
+        self._session.feed(self._socket.recv(4096))
+        self._unread = bytearray()
+        self.sendall = self._session.send
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer) -> int:
+        while not self._unread and (data := self._socket.recv(1 << 18)):
+            self._unread += b"".join(line + b"\n" for line in self._session.feed(data))
+        size = min(len(buffer), len(self._unread))
+        buffer[:size] = self._unread[:size]
+        del self._unread[:size]
+        return size
+
+    def close(self) -> None:
+        super().close()
+        with suppress(AttributeError):  # it never connected
+            self._socket.close()
+
+
 class Client:
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
-        self.file = self.socket.makefile("rb")
+    def __init__(self, port: int, secret: bytes = b"secret") -> None:
+        self.socket = Authenticated(port, secret)
+        self.file = io.BufferedReader(self.socket)
 
     def send(self, *messages: object) -> None:
         self.socket.sendall(b"".join(json.dumps(m).encode() + b"\n" for m in messages))
@@ -109,6 +153,14 @@ class Client:
     def call(self, **body: Any) -> Any:
         self.send(body)
         return self.receive()
+
+
+class Stranger(Client):
+    """A client that proves nothing."""
+
+    def __init__(self, port: int) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
+        self.file = self.socket.makefile("rb")
 
 
 @contextmanager

@@ -9,7 +9,7 @@ import sys
 import msgspec
 import pytest
 
-from nodes.tcp.ask import ask
+from nodes.tcp.ask import _Answer, agreed
 
 LONG = {"type": "read_ok", "value": "v" * 200_000}
 OTHER = {"type": "read_ok", "value": 5}
@@ -39,22 +39,10 @@ def test_replies_may_differ_in_their_signatures_only_if_the_system_signs_them():
 
 
 def accepted(said, **options):
-    async def answer(number, reader, writer):
-        await reader.readline()
-        writer.write(said[number])
-        writer.close()
+    async def answer(line):
+        return msgspec.json.decode(line, type=_Answer).body if line else None
 
-    async def main():
-        servers = [
-            await asyncio.start_server(lambda r, w, n=number: answer(n, r, w), "127.0.0.1", 0)
-            for number in range(4)
-        ]
-        found = await ask([server.sockets[0].getsockname() for server in servers], b"{}", 2, **options)
-        for server in servers:
-            server.close()
-        return found
-
-    return asyncio.run(main())
+    return asyncio.run(agreed(map(answer, said), 2, **options))
 
 
 def test_an_address_without_a_port_is_refused_in_one_line():

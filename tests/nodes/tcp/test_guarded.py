@@ -10,7 +10,7 @@ from fleet.errors import Refused
 from fleet.wire import Blocking
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
-from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, ask, metric
+from tests.nodes.tcp.processes import PATIENCE_S, Node, Stranger, ask, metric
 from tests.text import mentions
 
 WRITE = {"type": "write", "key": "x", "value": "v" * 3_000_000}
@@ -19,7 +19,7 @@ READ = {"type": "read", "key": "x"}
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    node = Node("n0", tmp_path_factory.mktemp("guarded"), "n0=127.0.0.1:0", "--guarded")
+    node = Node("n0", tmp_path_factory.mktemp("guarded"), "n0=127.0.0.1:0", "--no-encrypt")
     yield node
     assert node.end() == 0
 
@@ -88,7 +88,7 @@ def test_nothing_is_executed_after_a_gap_in_the_frames(node, order):
 
 def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
     dialler = Dialler(derive(b"secret"), "splitbrain", "n1", "n0", b"n" * 16)
-    client = Client(node.ports["client"])
+    client = Stranger(node.ports["client"])
     client.socket.sendall(frame(dialler.hello()))
     assert mentions(client.receive()["text"], "connect", "'n0'")
     with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as silent:

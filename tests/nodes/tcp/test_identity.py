@@ -101,9 +101,9 @@ def start(tmp_path):
     book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(4), strict=True))
     with ExitStack() as stack:
 
-        def started(name, **variables):
+        def started(name, *flags, **variables):
             own = ("--signing-keys", str(tmp_path / "keys" / name))
-            node = Node(name, tmp_path, book, *own, system="bft", **variables)
+            node = Node(name, tmp_path, book, *own, *flags, system="bft", **variables)
             stack.callback(node.process.wait)
             stack.callback(node.process.kill)
             return node
@@ -129,7 +129,7 @@ def is_open(connection):
 
 
 def test_a_liar_does_not_cut_the_link_of_another_validator(start, tmp_path):
-    node, members = start("n0"), {name: validator(name) for name in ("n1", "n3")}
+    node, members = start("n0", "--no-encrypt"), {name: validator(name) for name in ("n1", "n3")}
     for name, member in members.items():
         member.read_keys(tmp_path / "keys" / name)
     with dial(node, Dialler(KEY, "splitbrain", "n1", "n0", NONCE, members["n1"])) as true:

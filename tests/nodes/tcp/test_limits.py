@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from nodes.tcp import clients
-from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, ask, patient
+from tests.nodes.tcp.processes import PATIENCE_S, Node, Stranger, ask, patient
 from tests.text import mentions
 
 ALONE = "n0=127.0.0.1:0"
@@ -44,9 +44,11 @@ def test_idle_connections_on_all_ports_leave_descriptors_for_the_log(start):
     assert patient(client, type="read", key=0)["code"] == 20
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (128, 128))
     with ExitStack() as stack:
-        for port in ("peer", "metrics", "client"):
+        for port in ("peer", "metrics"):
             flood(stack, node, port)
-        assert node.connect().file.readline() == b"", "the port is full"
+        for _ in range(63):
+            stack.enter_context(node.connect().socket)
+        assert Stranger(node.ports["client"]).file.readline() == b"", "the port is full"
         for n in range(20):
             assert client.call(type="write", key=0, value=n, msg_id=1000 + n)["type"] == "write_ok"
         assert node.health()["status"] == "ok"
@@ -55,7 +57,7 @@ def test_idle_connections_on_all_ports_leave_descriptors_for_the_log(start):
 
 
 def test_connections_without_the_key_wait_their_turn_at_a_guarded_port(start):
-    node = start("--guarded")
+    node = start()
     resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (128, 128))
     with ExitStack() as stack:
         flood(stack, node, "client")
@@ -95,10 +97,10 @@ def test_faults_that_a_node_cannot_represent_are_rejected(start):
 
 def test_a_defect_in_a_parser_ends_only_its_connection(start, tmp_path):
     (tmp_path / "sitecustomize.py").write_text(
-        "from nodes.tcp.seal import Acceptor\nAcceptor.challenge = lambda *_: 1 / 0\n"
+        "from nodes.tcp.incoming import Incoming\nIncoming._hello = lambda *_: 1 / 0\n"
     )
     node = start(PYTHONPATH=str(tmp_path))
-    stranger = Client(node.ports["peer"])
+    stranger = Stranger(node.ports["peer"])
     stranger.socket.sendall(bytes(4))
     assert stranger.file.readline() == b""
     assert patient(node.connect(), type="read", key=0)["code"] == 20

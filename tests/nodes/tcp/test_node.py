@@ -193,7 +193,7 @@ def certificates(folder: Path, names: dict[str, str]) -> None:
 
 @pytest.mark.nightly
 @pytest.mark.needs("openssl")
-def test_mutual_tls_stands_in_for_the_secret_and_a_certificate_names_its_node(tmp_path: Path) -> None:
+def test_with_mutual_tls_a_certificate_names_its_node(tmp_path: Path) -> None:
     certificates(tmp_path, {"n0": "n0", "n1": "n1", "n2": "n1"})
     names, ports = ("n0", "n1", "n2"), free_ports(3)
     book = ",".join(f"{n}=127.0.0.1:{p}" for n, p in zip(names, ports, strict=True))
@@ -205,7 +205,7 @@ def test_mutual_tls_stands_in_for_the_secret_and_a_certificate_names_its_node(tm
             f"--tls-ca={tmp_path}/ca.pem",
         ]
 
-    nodes = [Node(n, tmp_path, book, *tls(n), SPLITBRAIN_KEY="") for n in names]
+    nodes = [Node(n, tmp_path, book, *tls(n)) for n in names]
     try:
         assert served(nodes[:2], type="write", key=1, value=1)["type"] == "write_ok"
         for _ in range(PATIENCE_S * 20):
@@ -267,11 +267,10 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
         ((*ALONE, "--key-file", "/no/such/file"), {}, "--key-file: /no/such/file: No such file"),
         ((*ALONE, "--tls-cert", "a.pem"), {}, "--tls-cert, --tls-key and --tls-ca"),
         (
-            (*ALONE, "--guarded", "--tls-cert=a", "--tls-key=a", "--tls-ca=a"),
+            (*ALONE, "--tls-cert=a", "--tls-key=a", "--tls-ca=a"),
             {"SPLITBRAIN_KEY": ""},
-            "--guarded requires a secret",
+            "SPLITBRAIN_KEY",
         ),
-        ((*ALONE, "--listen", "h:1"), {}, "--listen cannot be combined with --tcp"),
         (ALONE, {"SPLITBRAIN_CLIENT_PORT": "many"}, "SPLITBRAIN_CLIENT_PORT: invalid literal for int()"),
         (
             ALONE,
@@ -279,7 +278,6 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
             "SPLITBRAIN_CLIENT_PORT: expected a port",
         ),
         ((*ALONE, "--client-port", "-1"), {}, "argument --client-port: invalid port value: '-1'"),
-        ((*ALONE, "--listen", "h:x"), {}, "--listen: expected HOST:PORT, got 'h:x'"),
         (ALONE, {"SPLITBRAIN_BUG": "none-such"}, "unknown bug 'none-such'; known: vote-not-persisted"),
         (ALONE, {"SPLITBRAIN_REPLAYS": "maybe"}, "SPLITBRAIN_REPLAYS: expected 0 or 1, got 'maybe'"),
     ],

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import socket
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +16,7 @@ from harness.live.containers.engine import RUN
 from harness.live.ports import free_ports
 from nodes import daemon
 from tests.harness.live.engines import held_engine
+from tests.nodes.tcp.processes import Client
 from tests.text import mentions
 
 
@@ -40,6 +40,7 @@ def test_a_cluster_comes_up_answers_and_goes(
     kind, engine = env
     name = f"test-{kind}-{tmp_path.parent.name}"
     common = ["--name", name, "--env", kind, "--store", str(tmp_path)]
+    key = tmp_path / "clusters" / name / "key"
 
     def say(command: str, *more: str) -> tuple[int, str, str]:
         code = command_line(["cluster", command, *common, *more])
@@ -60,10 +61,10 @@ def test_a_cluster_comes_up_answers_and_goes(
         assert [row[2] for row in rows[1:]].count("leader") == 1
         addresses = [row[-2] for row in rows[1:]]
         assert (
-            whoever_leads(addresses, {"type": "write", "msg_id": 1, "key": "x", "value": 5})["type"]
+            whoever_leads(key, addresses, {"type": "write", "msg_id": 1, "key": "x", "value": 5})["type"]
             == "write_ok"
         )
-        assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
+        assert whoever_leads(key, addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
         assert mentions(say("up", "--nodes", "3")[2], "already running", "splitbrain cluster down")
         assert command_line(["cluster", "sweep"]) == 0  # it is nobody's leftover
         capsys.readouterr()
@@ -71,7 +72,7 @@ def test_a_cluster_comes_up_answers_and_goes(
         assert (code, out.count("running")) == (0, 3)
         assert act("inject", "kill:all").count(" down ") == 3
         assert act("heal").count("running") == 3
-        assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
+        assert whoever_leads(key, addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
         assert "ok" in act("request", "write", "key=y", "value=6")
         if engine is not None:  # containers are found from any directory
             assert command_line(["cluster", "status", "--name", name]) == 0
@@ -90,7 +91,9 @@ def test_a_cluster_comes_up_answers_and_goes(
         rows = [line.split() for line in out.splitlines()]
         assert ([row[0] for row in rows[1:]], code) == (["n2", "n3", "n4"], 0)
         assert (
-            whoever_leads([row[-2] for row in rows[1:]], {"type": "read", "msg_id": 1, "key": "x"})["value"]
+            whoever_leads(key, [row[-2] for row in rows[1:]], {"type": "read", "msg_id": 1, "key": "x"})[
+                "value"
+            ]
             == 5
         )
         assert mentions(say("remove", "n1")[2], "'n1'", "n2, n3, n4")
@@ -168,22 +171,21 @@ def test_a_cluster_of_an_earlier_release_is_seen_and_stopped(
         daemon.end([node])
 
 
-def whoever_leads(addresses: list[str], body: dict[str, Any]) -> dict[str, Any]:
+def whoever_leads(key: Path, addresses: list[str], body: dict[str, Any]) -> dict[str, Any]:
     """Return the leader's answer. Repeats the request, as the leader may change or not be elected yet."""
     said: dict[str, Any] = {}
     for address in addresses * 50:
-        said = asked(address, body)
+        said = asked(key, address, body)
         if said["type"] != "error":
             break
         time.sleep(0.05)
     return said
 
 
-def asked(address: str, body: dict[str, Any]) -> dict[str, Any]:
-    host, _, port = address.partition(":")
-    with socket.create_connection((host, int(port)), timeout=10) as connection:
-        connection.sendall(json.dumps(body).encode() + b"\n")
-        return json.loads(connection.makefile().readline())  # type: ignore[no-any-return]
+def asked(key: Path, address: str, body: dict[str, Any]) -> dict[str, Any]:
+    client = Client(int(address.partition(":")[2]), key.read_bytes().strip())
+    with client.socket:
+        return client.call(**body)  # type: ignore[no-any-return]
 
 
 def test_without_an_engine_one_line_says_what_else_there_is(

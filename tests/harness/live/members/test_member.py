@@ -55,7 +55,9 @@ def test_the_last_lines_of_each_incarnation_come_before_its_exit(tmp_path: Path)
 def test_a_node_that_exits_during_its_start_takes_no_messages(tmp_path: Path) -> None:
     async def main() -> None:
         port = Mock()
-        member = Member(runner_of(tmp_path, "raise SystemExit(3)", ExitsWhileStarting), TcpChannel(port))
+        member = Member(
+            runner_of(tmp_path, "raise SystemExit(3)", ExitsWhileStarting), TcpChannel(port, "secret")
+        )
         heard = listen_to(member)
         await member.spawn()
         assert not member.ready
@@ -71,7 +73,7 @@ def test_a_node_that_exits_during_its_start_takes_no_messages(tmp_path: Path) ->
 def test_a_node_that_cannot_be_reached_is_killed(tmp_path: Path) -> None:
     async def main() -> None:
         port = Mock(find=AsyncMock(side_effect=StartError("no tunnel")))
-        member = Member(runner_of(tmp_path, "input()"), TcpChannel(port))
+        member = Member(runner_of(tmp_path, "input()"), TcpChannel(port, "secret"))
         heard = listen_to(member)
         with pytest.raises(StartError):
             await member.spawn()
