@@ -109,11 +109,13 @@ class Agent:
         namespace: str = "default",
         if_revision: int | None = None,
         *,
-        consistent: bool = False,
+        consistent: bool | None = None,
     ) -> Json:
-        revision = self.fleet.put(
-            _full_key(namespace, key), value, if_revision=if_revision, consistent=consistent
-        )
+        fleet = self.fleet
+        # The shared client does not know of a lock for which another one has waited.
+        if consistent is None and any(claim.what is None for claim in self._renewer.held):
+            fleet.check_lock_protects_notes()
+        revision = fleet.put(_full_key(namespace, key), value, if_revision=if_revision, consistent=consistent)
         return {"success": True, "key": key, "namespace": namespace, "revision": revision}
 
     def retrieve(self, key: str, namespace: str = "default", *, consistent: bool = False) -> Json:

@@ -161,9 +161,9 @@ class Board(Machine):
         }
 
     def series(self) -> kernel.Series:
-        """Return the metrics that have labels."""
-        samples = [({"agent": name}, count) for name, count in self.identities.rejected.items()]
-        return {"agent_rejected_requests": samples} if samples else {}
+        """Return further metrics. They name no agent, because their port needs no key."""
+        rejected = sum(self.identities.rejected.values())
+        return {"agent_rejected_requests": [({}, rejected)]} if rejected else {}
 
     def pass_time(self, now_ms: int) -> None:
         self.claims.pass_time(now_ms)

@@ -14,6 +14,7 @@ Requests are retried automatically and executed at most once. ``Refused`` means 
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from functools import wraps
@@ -58,6 +59,12 @@ STALE_S = 1.0
 PAGE_SIZE = 1000
 PREVIEW_MAX = 10_000
 """The most tasks that the dry run of a purge names."""
+LOCK_VARIABLE = "FLEET_LOCK_TOKEN"
+"""Set for a command that runs under ``fleet lock``."""
+UNPROTECTED = (
+    "a lock does not protect a hybrid fleet's ordinary notes: its next holder may read an older value. Set "
+    "`consistent` in every read and write of this note, or set it to false if nobody else writes the note"
+)
 UPGRADE_S = 2.0
 """How long a request waits for members that have just started to agree on their version."""
 UPGRADE = "upgrade that node, then run `splitbrain fleet up --restart` on its machine"
@@ -131,18 +138,29 @@ class AsyncFleet:
         self._sessions = Sessions(self.cluster, self._transport, patience_s)
         self._is_upgraded = False
         self._withdrawals = 0
+        self._locks: dict[str, float] = {}
+        """name of a lock that this client has acquired -> when its lease ends, by ``time.monotonic``"""
 
     async def put(
-        self, key: str, value: Any, *, if_revision: int | None = None, consistent: bool = False
+        self, key: str, value: Any, *, if_revision: int | None = None, consistent: bool | None = None
     ) -> int:
         """Store ``value`` under ``key`` and return the new revision. A value of None deletes the key.
 
         If ``if_revision`` is given, the write succeeds only if the key is at that revision (0 for a missing key).
         On a hybrid fleet that needs a ``consistent`` note: one that lives in Raft, apart from the gossiped notes.
         On a Raft fleet, all notes are consistent.
+
+        A lock does not protect a gossiped note, so the holder of one must say whether the note is ``consistent``.
         """
-        reply = await self._send_note("put", consistent, key=key, value=value, if_revision=if_revision)
+        if consistent is None and self._holds_lock:
+            await self.check_lock_protects_notes()
+        reply = await self._send_note("put", bool(consistent), key=key, value=value, if_revision=if_revision)
         return int(reply["revision"])
+
+    async def check_lock_protects_notes(self) -> None:
+        """Raise Refused on a hybrid fleet, where a lock protects only ``consistent`` notes."""
+        if not self.cluster.validators and await self.topology():
+            raise Refused(NOT_SUPPORTED, UNPROTECTED)
 
     async def get(self, key: str, *, consistent: bool = False) -> Note:
         """Read a note. ``consistent`` is as in ``put``."""
@@ -237,6 +255,7 @@ class AsyncFleet:
         sent, times = time.monotonic(), {"lease_ms": int(lease_s * 1000), "wait_ms": ceil(wait_s * 1000)}
         reply = await self._send(kind, wait_s, name=name, **more, **times)
         claim = Claim(reply["name"], reply["token"], reply["until"], reply.get("tries", 0), reply.get("what"))
+        self._note_lease(claim, lease_s)
         if time.monotonic() - sent <= max(STALE_S, lease_s / 3):
             return claim
         try:
@@ -252,10 +271,12 @@ class AsyncFleet:
         """Extend a claim's lease to ``lease_s`` seconds from now. Raises Refused if it is no longer held."""
         lease_ms = int(lease_s * 1000)
         reply = await self._send("renew", name=claim.name, token=claim.token, lease_ms=lease_ms)
+        self._note_lease(claim, lease_s)
         return claim._replace(until=reply["until"])
 
     async def release(self, claim: Claim) -> None:
         """Release a lock or an unfinished task. Raises Refused if it is no longer held."""
+        self._note_lease(claim, 0)
         await self._send("release", name=claim.name, token=claim.token)
 
     async def add(
@@ -598,6 +619,16 @@ class AsyncFleet:
     async def __aexit__(self, *_: object) -> None:
         self.close()
 
+    @property
+    def _holds_lock(self) -> bool:
+        return LOCK_VARIABLE in os.environ or max(list(self._locks.values()), default=0) > time.monotonic()
+
+    def _note_lease(self, claim: Claim, lease_s: float) -> None:
+        if claim.what is None and lease_s:
+            self._locks[claim.name] = time.monotonic() + lease_s
+        elif claim.what is None:
+            self._locks.pop(claim.name, None)
+
     async def _outdated(self, version: int | None = None) -> str:
         """Return who may not know a version of the protocol, by default the second; "" if all members do."""
         if self._is_upgraded and not version:
@@ -695,6 +726,7 @@ class Fleet:
         self.cluster = self._fleet.cluster
 
     put = _blocking_method(AsyncFleet.put)
+    check_lock_protects_notes = _blocking_method(AsyncFleet.check_lock_protects_notes)
     get = _blocking_method(AsyncFleet.get)
     note = _blocking_method(AsyncFleet.note)
     keys = _blocking_method(AsyncFleet.keys)

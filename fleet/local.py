@@ -32,14 +32,15 @@ from msgspec.structs import replace
 
 from fleet import home
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown, is_disk_failure
+from fleet.errors import MALFORMED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown, is_disk_failure
 from fleet.folder import FOLDER, FORMAT, OBSERVER
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
 from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
 from nodes.daemon import POLL_S, Daemon, end, start, start_time
-from nodes.files import write_atomically
+from nodes.files import make_private, write_atomically
 from nodes.tcp.roster import Roster
 from nodes.tcp.settings import address
+from nodes.tcp.tls import REQUEST, Policy, write_policy
 from nodes.wal_files import SECTOR
 
 if TYPE_CHECKING:
@@ -169,6 +170,7 @@ class Local:
                 fcntl.flock(directory, fcntl.LOCK_EX)
                 # The command before this one may have failed to create a fleet, and removed the directory.
                 if self.root.exists() and os.path.samestat(os.fstat(directory), self.root.stat()):
+                    make_private(self.root)  # the user may have created it
                     yield
                     return
             finally:
@@ -405,7 +407,7 @@ class Local:
             parameters = {"chain": _read(folder / "public.json", _Chain).chain}
             peers += ["--signing-keys", "."]
         command = [
-            *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--guarded", "--roster", "--node", name),
+            *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--roster", "--node", name),
             *(*peers, "--bind", host, "--config", msgspec.json.encode(parameters).decode()),
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
             *("--key-file", str(self.root / "key"), "--encrypt", "--data", "."),
@@ -455,6 +457,7 @@ class Local:
         with self.client() as fleet:
             present = self.current_members(fleet)
             where = host_port(host, port or free_port(host))
+            self.adopt_encryption(name, fleet)
             self.start(name, where, present)
             # The leader gives a new member only a few election timeouts to catch up, so let it start first.
             self.await_listening(name)
@@ -471,6 +474,17 @@ class Local:
                 raise
             with suppress(Refused, Unknown, OSError):  # the node is a voter now, so the join must stand
                 self.save_members(self.current_members(fleet))
+
+    def adopt_encryption(self, name: str, fleet: Fleet) -> None:
+        """Let a new node accept unencrypted connections if its fleet still does, which may have nodes without TLS."""
+        try:
+            is_required = fleet.request(REQUEST)["required"]
+        except Refused as e:
+            if e.code != NOT_SUPPORTED:
+                raise
+            is_required = False
+        if not is_required:
+            write_policy(self.root / name, Policy())
 
     def remove(self, name: str) -> None:
         """Stop the member ``name`` and delete its data. Do nothing if it is not on this machine."""

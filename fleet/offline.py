@@ -11,7 +11,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
-import msgspec
 from msgspec.structs import asdict
 
 from fleet.backup import Backup, Rows, assemble, restore
@@ -25,7 +24,7 @@ from fleet.notes import NotesReplica
 from fleet.pages import Row
 from fleet.process import BFT, STRATEGIES, Process
 from fleet.records import Key
-from nodes.files import RealFiles, write_atomically
+from nodes.files import RealFiles
 from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.messages import Born, Claim, Update
 from nodes.gossip.outbox import Outbox
@@ -35,7 +34,7 @@ from nodes.raft.configurations import Configuration
 from nodes.raft.messages import Beginning, HardState
 from nodes.raft.snapshots import Outgoing
 from nodes.sessions import Sessions
-from nodes.tcp.tls import POLICY, Policy, read_policy
+from nodes.tcp.tls import POLICY, Policy, read_policy, write_policy
 from nodes.wal import Wal, WalCorruptError
 
 CLOCK_SKEW_S = 60
@@ -191,8 +190,7 @@ def write(directory: Path, backup: Backup, revision: int, voters: dict[str, str]
                 wal.append([record])
             wal.sync()
             wal.mark_synced()
-        if backup.encryption == "required":  # nodes pass on only a policy that was changed
-            write_atomically(files.path / POLICY, msgspec.json.encode(Policy(changed=1, required=True)))
+        write_policy(files.path, Policy(changed=1, required=True))  # nodes pass on only one that was changed
         files.path.rename(directory)
 
 

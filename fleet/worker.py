@@ -1,6 +1,7 @@
 """Takes tasks from the board and runs a command for each: ``splitbrain fleet work -- CMD``.
 
 The task is passed in environment variables. The command's output is the task's result; exit status 0 means success.
+If the board cannot store all of that output, the task fails.
 
 | variable | what |
 |---|---|
@@ -25,9 +26,10 @@ from pathlib import Path
 from typing import IO, Any
 
 from fleet.client import LEASE_S, Claim, Fleet
-from fleet.errors import NO_SUCH_TASK, PRECONDITION_FAILED, Refused, Unknown
+from fleet.errors import MALFORMED, NO_SUCH_TASK, PRECONDITION_FAILED, Refused, Unknown
 from fleet.lease_renewal import renewing
 from fleet.leased import EXPIRED, LeasedCommand, LostError
+from fleet.session import REQUEST_MAX
 from fleet.settings import TRIES, may_try_again, with_seconds
 from fleet.watchdog import now
 
@@ -38,8 +40,8 @@ PATIENCE_S = 600.0
 RELEASE_TIMEOUT_S = 2.0
 """How long a worker that is shutting down tries to release its task."""
 HISTORY_MAX = 10_000
-RESULT_MAX = 4000
-"""Number of characters at the end of the command's output that are stored as the task's result."""
+TAIL_MAX = 4000
+"""How many characters at the end of each stream of a failed command are stored."""
 SHOWN_MAX = 80
 """Maximum length of the excerpt of a result in the worker's log."""
 
@@ -124,7 +126,7 @@ class Worker:
                 with renewing(self._fleet, task, self._lease_s):
                     was_given_up = self._was_given_up(task, details, stopped=False)
                 if not was_given_up:
-                    self._report(task, details, status, tail(output), tail(errors))
+                    self._report(task, details, status, output, errors)
 
     def _prepare(self, task: Claim, results: Path) -> tuple[dict[str, Any], float]:
         """Return a task's fields and deadline, and write the results of its dependencies to a JSON file."""
@@ -230,15 +232,15 @@ class Worker:
                     return True
         return False
 
-    def _report(self, task: Claim, details: dict[str, Any], status: int, result: str, errors: str) -> None:
+    def _report(
+        self, task: Claim, details: dict[str, Any], status: int, output: IO[bytes], errors: IO[bytes]
+    ) -> None:
         try:
             if status == 0:
-                self._fleet.done(task, result)
-                last = result.rpartition("\n")[2][:SHOWN_MAX]
-                self._log(f"{task.name}: done{', ' if last else ''}{last}")
+                self._finish(task, output)
             else:
                 again = may_try_again(details, self._tries)
-                reason = "\n".join(filter(None, (f"exit status {status}", result, errors)))
+                reason = "\n".join(filter(None, (f"exit status {status}", tail(output), tail(errors))))
                 self._fleet.fail(task, reason, again=again)
                 self._log(f"{task.name}: exit status {status}, {'will be retried' if again else 'failed'}")
         except Refused as e:
@@ -246,12 +248,41 @@ class Worker:
                 raise
             self._log(f"{task.name}: result rejected, {e.text}")
 
+    def _finish(self, task: Claim, output: IO[bytes]) -> None:
+        """Store a successful command's whole output as the result, or else fail the task."""
+        try:
+            result = read_whole(output)
+            with renewing(self._fleet, task, self._lease_s):  # a large result takes a while
+                self._fleet.done(task, result)
+        except Refused as e:
+            if e.code != MALFORMED:
+                raise
+            why = f"its output cannot be stored ({e.text}); write it to a file, and print the file's name"
+            self._fleet.fail(task, f"{why}\n{tail(output)}", again=False)
+            self._log(f"{task.name}: failed, because {why}")
+        else:
+            last = result.strip().rpartition("\n")[2][:SHOWN_MAX]
+            self._log(f"{task.name}: done{', ' if last else ''}{last}")
+
     def _release(self, task: Claim) -> None:
         with suppress(Refused, Unknown), self._connect(RELEASE_TIMEOUT_S) as fleet:
             fleet.release(task)
 
 
+def read_whole(output: IO[bytes]) -> str:
+    """Return the text of a file without its final newline. Raises Refused if no request could carry it."""
+    size = os.fstat(output.fileno()).st_size
+    if size > REQUEST_MAX:
+        raise Refused(MALFORMED, f"it has {size:,} bytes; the limit is {REQUEST_MAX:,}")
+    try:
+        return os.pread(output.fileno(), size, 0).decode().removesuffix("\n")
+    except UnicodeDecodeError as e:
+        raise Refused(MALFORMED, f"byte {e.start:,} is not UTF-8") from e
+
+
 def tail(output: IO[bytes]) -> str:
-    """Return the last characters of a file."""
-    start = max(0, os.fstat(output.fileno()).st_size - 4 * RESULT_MAX)
-    return os.pread(output.fileno(), 4 * RESULT_MAX, start).decode(errors="replace").strip()[-RESULT_MAX:]
+    """Return the last characters of a file, after a line that says so if there were more."""
+    size = os.fstat(output.fileno()).st_size
+    start = max(0, size - 4 * TAIL_MAX)
+    text = os.pread(output.fileno(), 4 * TAIL_MAX, start).decode(errors="replace").strip()
+    return f"[the end of {size:,} bytes]\n{text[-TAIL_MAX:]}" if start or len(text) > TAIL_MAX else text

@@ -376,7 +376,7 @@ def _newer(own: Backup, saved: Backup | None) -> Backup:
     """Return a survivor's content, with that of an export in place of what is older. Gossiped notes stay."""
     if saved is None or saved.revision <= own.revision:
         return own
-    return replace(saved, encryption=own.encryption, notes=(saved if own.strategy == "raft" else own).notes)
+    return replace(saved, notes=(saved if own.strategy == "raft" else own).notes)
 
 
 def _tell_losses(local: Local, stored: Stored, backup: Backup, lost: list[str]) -> None:

@@ -106,11 +106,12 @@ def note(
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print JSON, with revisions and the writer.")] = False,
     consistent: Annotated[
-        bool,
+        bool | None,
         typer.Option(
-            "--consistent", help="Hybrid: use the separate notes that live in Raft and support --if-revision."
+            "--consistent/--no-consistent",
+            help="Hybrid: use the separate notes that live in Raft, which locks and --if-revision protect.",
         ),
-    ] = False,
+    ] = None,
 ) -> int:
     writes = remove or value is not None
     if remove and (key is None or value is not None):
@@ -120,18 +121,20 @@ def note(
     with usage_errors("note"), Fleet() as fleet:
         result: object
         if key is None:
-            result = keys = fleet.keys(consistent=consistent)
+            result = keys = fleet.keys(consistent=bool(consistent))
             lines = [printable(each).replace("\n", "\\n") for each in keys]
         elif writes:
             value = _read_stdin() if value == "-" else value
             revision = fleet.put(key, value, if_revision=if_revision, consistent=consistent)
             result, lines = {"key": key, "revision": revision}, []
         else:
-            result = found = fleet.note(key, consistent=consistent)
+            result = found = fleet.note(key, consistent=bool(consistent))
             if found["value"] is None and not json:
                 hint = similar(
                     key,
-                    lambda prefix, limit: fleet.find_keys(prefix, limit=limit, consistent=consistent).items,
+                    lambda prefix, limit: (
+                        fleet.find_keys(prefix, limit=limit, consistent=bool(consistent)).items
+                    ),
                 )
                 raise UsageError(f"fleet note: no note named {key!r:.200}{hint}")
             lines = [as_text(found["value"])]

@@ -14,7 +14,7 @@ import typer
 from fleet.agent import AGENT_VARIABLE
 from fleet.cli.interrupts import repeating_lost_interrupts
 from fleet.cli.status import board
-from fleet.client import LEASE_S, Claim, Fleet
+from fleet.client import LEASE_S, LOCK_VARIABLE, Claim, Fleet
 from fleet.errors import Refused, Unknown
 from fleet.leased import LeasedCommand, LostError
 from splitbrain_io.console import say
@@ -68,7 +68,7 @@ def _run(fleet: Fleet, claim: Claim, command: list[str], lease_s: float) -> int:
     """Run a command while renewing the lock, and return its exit code. Raises UsageError if the lock is lost."""
     try:
         with LeasedCommand(fleet, claim, lease_s) as leased:
-            leased.start(command, {**os.environ, "FLEET_LOCK_TOKEN": str(claim.token)})
+            leased.start(command, {**os.environ, LOCK_VARIABLE: str(claim.token)})
             while (status := leased.poll()) is None:
                 pass
     except LostError as e:

@@ -32,15 +32,15 @@ def down(
             "--all", help="Stop this directory's workers and their commands before stopping the nodes."
         ),
     ] = False,
-    yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask, even if the board loses its quorum.")
-    ] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Stop even if the board loses its quorum.")] = False,
 ) -> int:
     with usage_errors("down"):
         local = Local(Path(find_project_dir()))
         if risk := _risk(local):
+            if not yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
+                raise UsageError(f"fleet down: {risk}. Nothing was stopped; add --yes to stop anyway")
             say_error(f"warning: {risk}")
-            if not yes and sys.stdin.isatty() and sys.stderr.isatty() and not _confirmed():
+            if not yes and not _confirmed():
                 raise UsageError("fleet down: nothing was stopped")
         with local.locked():
             workers = local.workers

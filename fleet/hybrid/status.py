@@ -68,7 +68,7 @@ def counts(relay: Relay) -> dict[str, int]:
 
 
 def series(relay: Relay) -> Series:
-    """Return a sample for each machine, which is 1 on this side of a partition, and for each of their agents."""
+    """Return a sample for each machine, which is 1 on this side of a partition, and its number of agents."""
     claims = list(relay.edge.members.everybody())
     return {
         **(relay.voter.series() if relay.id in relay.view.voters else {}),
@@ -76,7 +76,5 @@ def series(relay: Relay) -> Series:
         "machine_voter": [
             ({"machine": claim.member}, int(claim.member in relay.view.voters)) for claim in claims
         ],
-        "agent_up": [
-            ({"machine": claim.member, "agent": agent}, 1) for claim in claims for agent in _agents(claim)
-        ],
+        "agent_up": [({"machine": claim.member}, len(_agents(claim))) for claim in claims],
     }

@@ -198,7 +198,7 @@ def test_a_gossip_node_without_a_log_does_not_hide_the_notes_of_the_others(call,
 def test_recover_does_not_send_the_operator_to_a_machine_whose_snapshots_are_damaged(machines):
     machines.found("raft", "abc")
     machines.ok("a", "note", "plan", "old")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     root = machines.local("b").root / "n2"
     with machines.local("b").client() as fleet:
         while not (root / "summary.2").exists():

@@ -62,7 +62,8 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
         until(lambda: agents(a) == {'the "agent"'})
         with urllib.request.urlopen(f"http://{described(a)['metrics']}/metrics") as page:
             metrics = page.read().decode()
-        assert f'splitbrain_agent_up{{machine="{described(c)["name"]}",agent="the \\"agent\\""}} 1' in metrics
+        assert f'splitbrain_agent_up{{machine="{described(c)["name"]}"}} 1' in metrics
+        assert "the " not in metrics
         assert metrics.count("splitbrain_machine_up{") == 3
         assert "3 of 3 machines" in at("a", "status").out
         assert agent.tool("task_claim")["name"] == "job"
@@ -166,7 +167,7 @@ def test_a_dead_voter_is_replaced_and_returns_and_a_lone_machine_writes_notes(at
     (spare,), dead = by_name.keys() - before["voters"], before["leader"]
     here = by_name[spare]
 
-    at(by_name[dead].name, "down")
+    at(by_name[dead].name, "down", "--yes")
     until(lambda: set(topology(here)["voters"]) == by_name.keys() - {dead})
     assert f"last replacement: {dead} was removed" in at(here.name, "status").out
     events = map(json.loads, (here / ".fleet" / spare / "stderr.log").read_text().splitlines())
@@ -178,7 +179,7 @@ def test_a_dead_voter_is_replaced_and_returns_and_a_lone_machine_writes_notes(at
     assert at(by_name[dead].name, "add", "job").code == 0
 
     for directory in set(directories) - {here}:
-        at(directory.name, "down")
+        at(directory.name, "down", "--yes")
     until(lambda: topology(here)["cut_off"])
     with Fleet(str(here), patience_s=1) as fleet:
         fleet.put("alone", 1)

@@ -224,8 +224,8 @@ def test_hybrid_nodes_check_the_writers_of_notes_as_far_as_they_know():
     send("d", "alice", "put", key="k", value=1)
     assert all(send("d", who, "put", key="k", value=2)["denied"] for who in ("eve", ""))
     assert send("d", "bob", "force_leave", member="e")["denied"]
-    counts = net.run(1000).cores[net.leader("a")].series()["agent_rejected_requests"]
-    assert {labels["agent"] for labels, count in counts if count} == {"bob", "(unknown key)", "(shared key)"}
+    counts = net.run(1000).cores[net.leader("a")].relay.voter.machine.identities.rejected
+    assert {name for name, count in counts.items() if count} == {"bob", "(unknown key)", "(shared key)"}
     assert send("e", "", "get", key="k")["by"] == "alice"
 
     send("a", "operator", "revoke", name="alice")
@@ -356,7 +356,9 @@ def test_a_key_file_admits_one_agent_and_nothing_else(fleet, tmp_path):
     assert "bob: 4" in fleet("status", "--identity", "alice.json")
     metrics = json.loads(Path(".fleet/fleet.json").read_text())["members"]["n1"]["metrics"]
     with urllib.request.urlopen(f"http://{metrics}/metrics") as page:
-        assert b'agent_rejected_requests{agent="bob"} 4' in page.read()
+        metrics = page.read()
+    assert b"agent_rejected_requests{} " in metrics
+    assert b"bob" not in metrics
 
     fleet("export", "board.json")
     stored = b"".join(p.read_bytes() for p in [*tmp_path.glob(".fleet/*/*"), Path("board.json")])

@@ -58,7 +58,7 @@ def test_a_gossip_fleet_is_exported_and_imported(machines):
     machines.found("gossip", "ab")
     machines.ok("a", "note", "k", "v")
     machines.ok("a", "export", "../board.json")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     line = machines.ok(
         "c", "import", "../board.json", "--hosts", f"{machines.host('a')},{machines.host('d')}"
     )
@@ -74,7 +74,7 @@ def test_a_survivor_that_lags_continues_and_old_nodes_stay_out(machines, strateg
     machines.ok("a", "add", "kept")
     refused(machines.run("a", "recover"), "has a leader")
     until(lambda: "kept" in machines.ok("a", "export", "--local").out)
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.ok("b", "add", "lost")
     last = max(machines.token("b") for _ in range(5))
     machines.kill("c")
@@ -129,7 +129,7 @@ def test_a_node_that_was_added_is_kept_if_the_next_request_fails(machines, monke
 @pytest.mark.nightly
 def test_a_founder_without_its_log_does_not_start_a_second_board(machines):
     machines.found("raft", "a")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     (machines.local("a").root / "n1" / "wal").unlink()
     refused(machines.run("a", "up"), "lost its log")
 
@@ -155,7 +155,7 @@ def test_recovery_names_a_survivor_that_is_ahead_and_takes_tasks_from_an_export(
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_a_backup_from_before_others_joined_never_grants_the_same_tokens(machines, strategy):
     machines.found(strategy, "a")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.save("a")
     machines.ok("a", "up")
     machines.join("bc", "a")
@@ -197,7 +197,7 @@ def test_copies_of_all_machines_never_grant_a_token_again(machines, strategy):
     machines.ok("a", "note", "k", "v")
     until(lambda: machines.run("c", "note", "k").out == "v\n")
     for name in "abc":
-        machines.ok(name, "down")
+        machines.ok(name, "down", "--yes")
         machines.save(name)
         machines.restore(name)
     for name in "abc":
@@ -217,10 +217,10 @@ def test_copies_of_all_machines_never_grant_a_token_again(machines, strategy):
 def test_recovery_from_copies_at_new_addresses_does_not_continue_from_one_that_lags(machines, strategy):
     machines.found(strategy, "abc")
     machines.await_voters("a")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.ok("b", "add", "late")
     for name in "bc":
-        machines.ok(name, "down")
+        machines.ok(name, "down", "--yes")
     machines.network = machines.network.rpartition(".")[0] + ".250"
     for name in "ab":
         machines.save(name)
@@ -242,9 +242,9 @@ def test_recovery_from_copies_at_new_addresses_does_not_continue_from_one_that_l
 def test_recovery_does_not_count_an_outdated_copy_towards_the_majority(machines, restarted):
     """Only ``c`` still has the acknowledged task. ``b`` is no further than the copy, which its original outlived."""
     machines.found("raft", "abc")
-    machines.ok("b", "down")
+    machines.ok("b", "down", "--yes")
     if restarted:
-        machines.ok("a", "down")
+        machines.ok("a", "down", "--yes")
     machines.save("a")
     if restarted:
         machines.ok("a", "up")
@@ -264,7 +264,7 @@ def test_recovery_does_not_count_an_outdated_copy_towards_the_majority(machines,
 def test_recovery_counts_another_machines_copy_unless_it_knows_of_a_later_start(machines, outdated):
     """If ``b`` has started again, it acknowledges a task with ``c``, and neither copy has that."""
     machines.found("raft", "abc")
-    machines.ok("b", "down")
+    machines.ok("b", "down", "--yes")
     machines.save("b")
     if outdated:
         machines.ok("b", "up")
@@ -298,7 +298,7 @@ def test_recovery_from_a_copy_compares_its_original_at_the_same_address(machines
 @pytest.mark.nightly
 def test_recovery_rejects_a_copy_from_before_others_joined_while_they_serve(machines):
     machines.found("raft", "a")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.save("a")
     machines.ok("a", "up")
     machines.join("bc", "a")
@@ -313,7 +313,7 @@ def test_recovery_rejects_a_copy_from_before_others_joined_while_they_serve(mach
 def test_one_damaged_log_of_an_earlier_release_leaves_the_other_nodes_working(machines):
     machines.ok("a", "up", "--members", "3")
     machines.ok("a", "add", "kept")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     root = machines.local("a").root
     for name in ("stamp", "home.json"):
         (root / name).unlink()
@@ -337,7 +337,7 @@ def test_a_log_that_was_copied_before_the_clock_was_set_back_is_no_restore(tmp_p
 @pytest.mark.nightly
 def test_old_nodes_stay_out_of_a_moved_copys_new_board_even_with_its_key(machines):
     machines.found("raft", "a")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.save("a")
     machines.ok("a", "up")
     machines.join("bc", "a")
@@ -393,11 +393,11 @@ def test_a_founder_that_was_killed_before_it_made_its_log_starts(machines, monke
 def test_an_outdated_copy_never_runs(machines, strategy, taken):
     machines.found(strategy, "abc")
     if taken != "running":
-        machines.ok("c", "down")
+        machines.ok("c", "down", "--yes")
     machines.save("c")
     machines.ok("c", "up")
     machines.ok("c", "note", "k", "v")
-    machines.ok("c", "down")
+    machines.ok("c", "down", "--yes")
     machines.restore("c", in_place=taken == "in place")
     refused(machines.run("c", "up"), "--moved")
     if taken == "others down":
@@ -413,10 +413,10 @@ def test_an_outdated_copy_never_runs(machines, strategy, taken):
 @pytest.mark.parametrize("how", ["moved", "rolled back"])
 def test_an_outdated_node_that_first_started_in_isolation_is_still_rejected(machines, monkeypatch, how):
     machines.found("hybrid", "ab")
-    machines.ok("b", "down")
+    machines.ok("b", "down", "--yes")
     shutil.copytree(machines.local("b").root, machines.local("x").root)
     machines.ok("b", "up")
-    machines.ok("b", "down")
+    machines.ok("b", "down", "--yes")
     if how == "rolled back":
         machines.local("x").settle_here()
     with monkeypatch.context() as patch:
@@ -432,7 +432,7 @@ def test_an_outdated_node_that_first_started_in_isolation_is_still_rejected(mach
 def test_a_move_works_and_retires_the_original(machines, strategy):
     machines.found(strategy, "ab")
     machines.ok("a", "note", "k", "v")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     shutil.copytree(machines.local("a").root, machines.local("x").root)
     machines.ok("x", "up", "--moved", "--host", machines.host("x"))
     machines.ok("x", "note", "k", "w")
@@ -453,7 +453,7 @@ def test_machines_that_all_change_address_find_each_other(machines, strategy):
     if strategy != "gossip":
         machines.join("d", "c")
         machines.ok("d", "add", "job")
-    machines.ok("a", "down")
+    machines.ok("a", "down", "--yes")
     machines.ok("b", "up", "--restart")
     machines.ok("b", "note", "k", "v")
     until(lambda: machines.run("c", "note", "k").out == "v\n")
@@ -486,8 +486,8 @@ def test_down_hands_over_and_warns_before_it_breaks_the_quorum(machines, strateg
     assert '"made_way":true' in next(machines.local("a").root.glob("*/stderr.log")).read_text()
     until(lambda: machines.run("c", "note", "last").out == "1\n")
     machines.ok("a", "up")
-    assert not machines.ok("a", "down").err
-    assert "1 of 3 voters" in machines.ok("b", "down").err
+    assert not machines.ok("a", "down", "--yes").err
+    assert "1 of 3 voters" in machines.ok("b", "down", "--yes").err
     until(lambda: machines.health("c") == 503)
 
 
