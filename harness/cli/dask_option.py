@@ -12,7 +12,7 @@ from harness.campaigns.executing.jobs import WorkerPool
 DaskOption = Annotated[
     str | None,
     typer.Option(
-        "--dask", help="Execute runs on the Dask cluster at this address.", metavar="tcp://HOST:PORT"
+        "--dask", help="Execute runs on the Dask cluster at this address.", metavar="tls://HOST:PORT"
     ),
 ]
 FittingClustersOption = Annotated[

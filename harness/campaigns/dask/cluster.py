@@ -8,6 +8,7 @@ To bound memory, only enough tasks to keep the workers busy are submitted at a t
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
@@ -113,11 +114,32 @@ def _user_folder(own: Files) -> TemporaryDirectory[str]:
 # --- on the submitting machine ------------------------------------------------------------------------------
 
 
+def _check_protected(address: str) -> None:
+    """Raise UsageError for a scheduler on the network without TLS, which runs code for anyone who reaches it."""
+    try:
+        where = urlsplit(address if "://" in address else f"tcp://{address}")
+        is_protected = (
+            where.scheme in ("tls", "wss")
+            or where.hostname == "localhost"
+            or ipaddress.ip_address(where.hostname or "").is_loopback
+        )
+    except ValueError:
+        is_protected = False
+    if not is_protected:
+        raise UsageError(
+            one_line(
+                f"--dask: {address}: expected tls://HOST:PORT, or an address on 127.0.0.1. Without TLS, anyone "
+                "on the network could read your files and run code on the workers; see docs/campaigns.md"
+            )
+        )
+
+
 class DaskCluster:
     """A worker pool on the Dask scheduler at ``address``. ``runs``, if given, limits the concurrent runs."""
 
     def __init__(self, address: str, runs: int | None = None) -> None:
         """Connect and wait for a worker. Raises UsageError on failure, or if a worker runs a different build."""
+        _check_protected(address)
         try:
             from distributed import Client  # noqa: PLC0415 (an extra)
         except ImportError as e:
@@ -138,7 +160,7 @@ class DaskCluster:
             self._client.__init__(address, timeout=CONNECT_S, set_as_default=False)
         except Exception as e:  # TypeError, if certificates are missing or the scheduler is too old
             self._client.status = "closed"  # or its finalizer waits 20 s for a connection that never opened
-            why = f"no Dask scheduler responded at {address}; expected a scheduler address such as tcp://HOST:PORT"
+            why = f"no Dask scheduler responded at {address}; expected a scheduler address such as tls://HOST:PORT"
             if not isinstance(e, OSError | ValueError):
                 why = (
                     f"cannot connect to {address} ({type(e).__name__}: {e}). Check that the scheduler runs "

@@ -19,6 +19,7 @@ from harness.campaigns.executing.jobs import Batch, RemoteOrLocalPool, results
 from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.runner import read_journal, read_state
+from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
@@ -144,6 +145,21 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
     )
     refused(call("run", "c.yaml", "--dask", "tls://127.0.0.1:9"), "cannot connect to tls://", "certificates")
     assert not Path("store").exists()
+
+
+@pytest.mark.parametrize(
+    "address", ["tcp://192.0.2.1:1", "192.0.2.1:1", "ws://a.invalid:1", "tcp://[::1", ":1"]
+)
+def test_a_scheduler_on_the_network_needs_tls(address: str) -> None:
+    with pytest.raises(UsageError, match="tls://"):
+        dask_cluster._check_protected(address)
+
+
+@pytest.mark.parametrize(
+    "address", ["tls://192.0.2.1:1", "127.0.0.1:1", "tcp://localhost:1", "tcp://[::1]:1"]
+)
+def test_a_scheduler_with_tls_or_on_loopback_is_accepted(address: str) -> None:
+    assert dask_cluster._check_protected(address) is None
 
 
 @pytest.mark.nightly
