@@ -77,6 +77,8 @@ class Facts(msgspec.Struct, frozen=True):
     # Crashes
     exception: str = ""
     exit: str = ""  # why a process ended
+    signal: str = ""  # the fatal one, such as SIGSEGV
+    line: str = ""  # the panic, failed assertion or exception in the node's log
 
     # Rules that apply during a fault
     fault: int | None = None  # its number

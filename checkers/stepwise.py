@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from checkers.declarations import FOREVER_S, option_value
-from checkers.faults import STABILITY, Fault, away, faults
+from checkers.faults import Fault, away, faults
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import Record, TraceEvent
 from checkers.requests import resolved
@@ -129,18 +129,6 @@ class Disturbances:
             return False
         self.ops.append(op)
         return True
-
-    def disables(self, node: str, time: int) -> bool:
-        """Return whether a fault that may crash ``node``, like a disk error, was active or starting at ``time``."""
-        return bool(self.disabling(node, time))
-
-    def disabling(self, node: str, time: int) -> list[Fault]:
-        """Return the faults that make ``disables`` true."""
-        return [
-            f
-            for f in self.faults()
-            if STABILITY in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
-        ]
 
     def faults(self) -> list[Fault]:
         """Return the faults that were actually injected, sorted by fault number."""

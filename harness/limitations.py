@@ -63,7 +63,6 @@ class Kind(StrEnum):
     FAULTS_SHORT = "faults-short"
     FAULTS_UNCREDITED = "faults-uncredited"
     LASTING_ERROR = "lasting-error"
-    LOGGED_CRASH = "logged-crash"
     CHECKER_WARNING = "checker-warning"
     CHECKER_REMARK = "checker-remark"
     NOT_CHECKED = "not-checked"
@@ -145,7 +144,6 @@ RULES = {
     ),
     Kind.FAULTS_UNCREDITED: Rule(Effect.WARNING, "An expected failure was not shown to need its faults."),
     Kind.LASTING_ERROR: Rule(Effect.WARNING, "A node kept logging a new error after the last heal."),
-    Kind.LOGGED_CRASH: Rule(Effect.WARNING, "A node logged a panic or crash report in a valid run."),
     Kind.CHECKER_WARNING: Rule(
         Effect.WARNING, "A checker found that runs tested little.", needs_review=False
     ),

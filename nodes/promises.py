@@ -127,3 +127,5 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """by how many parts per million each monotonic clock may run too fast or too slow. None: a protocol's own
     ``drift_ppm``; a third-party system's monotonic clocks then drift only in a written schedule
     """
+    panics_by_design: bool = False
+    """whether a node, a thread or a child may panic, abort or exit at any time. A segmentation fault still fails"""

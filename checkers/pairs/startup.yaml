@@ -22,28 +22,23 @@
   trace:
     - [n0, started, {}]
     - [n0, role, {role: leader, term: 1}]
-    - [n0, panic, {why: the log is corrupt at byte 17}]
+    - [n0, killed, {exit_status: -9}]
     - [n0, started, {}]
-  trace_change: {3: null}
+  trace_change: {2: [n0, panic, {why: the log is corrupt at byte 17, exit_status: 1}]}
+- anomaly: crash
+  ops: []
+  trace:
+    - [n0, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, killed, {exit_status: 0}]
+    - [n0, started, {}]
+  trace_change: {2: [n0, killed, {exit_status: -11}]}
 - anomaly: exception
   ops: []
   trace:
     - [n0, started, {}]
     - [n0, role, {role: leader, term: 1}]
-    - [n0, panic, {why: "OSError: no space left", cause: disk}]
+    - [n0, killed, {}]
     - [n0, started, {}]
     - [n0, role, {role: follower, term: 1}]
   trace_change: {2: [n0, panic, {why: AssertionError, cause: exception}]}
-- anomaly: panic-loop
-  ops: []
-  trace:
-    - [n0, started, {}]
-    - [n0, panic, {why: no}]
-    - [n0, started, {}]
-    - [n0, role, {role: follower, term: 1}]
-    - [n0, panic, {why: no}]
-    - [n0, started, {}]
-    - [n0, panic, {why: no}]
-    - [n0, started, {}]
-    - [n0, role, {role: follower, term: 1}]
-  trace_change: {3: [n0, resumed, {}]}

@@ -8,6 +8,7 @@ types that existed then, so old records keep their verdicts. Do not add new type
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -160,3 +161,13 @@ def readiness(kind: str, data: State) -> State:
     if kind == "snapshot":
         return {"ready": True, "part": "state"}
     return {"progress": data.get("pieces")} if kind == "receiving" else {}
+
+
+SUPERVISED = 1_000_000
+"""Until exits were marked as ``supervised``, such systems had this value of the option ``panics_max``."""
+
+
+def exit_status(data: State) -> int | None:
+    """Return the exit status of a ``panic`` event that has it only in its text."""
+    status = re.match(r"exited with status (-?\d{1,3})\b", str(data.get("why", "")))
+    return int(status[1]) if status else None

@@ -117,7 +117,7 @@ def _shortened(lacks: Sequence[Limitation]) -> list[str]:
     One that quotes a node's error stays whole.
     """
     caveats = brief_lines(lacks)
-    quoting = brief_lines(one for one in lacks if one.kind in (Kind.LASTING_ERROR, Kind.LOGGED_CRASH))
+    quoting = brief_lines(one for one in lacks if one.kind is Kind.LASTING_ERROR)
     return [
         _on_one_line(text) if len(caveats) > 1 and len(text) > COLUMNS and text not in quoting else text
         for text in caveats

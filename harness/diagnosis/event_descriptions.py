@@ -169,6 +169,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "health": lambda d: "was healthy" if d["healthy"] else f"was not healthy: {d['why']}",
     "panic": lambda d: f"crashed: {d['why']}",
     "hang": lambda _: "began a step that never returned",
+    "inner_crash": lambda d: f"had a thread or child process crash: {d.get('line') or d['signal']}",
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "incompatible": lambda d: (
         f"could not read {'the field ' + d['field'] + ' of ' if d['field'] else ''}the {d['writer']} version's "

@@ -271,6 +271,8 @@ def _of_trace(case: Case, found: Findings) -> Proof:
 
 
 def _of_event(case: Case, found: Findings, event: TraceEvent) -> Event:
+    if found.exit is not None and found.exit.event == event:
+        return of_exit(found.exit)
     is_exit = case.is_real and event.kind == "panic"
     return of_exit(exit_at(case, event, found.events)) if is_exit else of_trace(event)
 
@@ -366,7 +368,7 @@ def _stopped_nodes(case: Case, found: Findings) -> Iterator[Event]:
     last = {event.node: event for event in found.events if event.kind in ("started", "panic")}
     if found.exit is not None:
         yield of_exit(found.exit)
-        last.pop(found.exit.event.node)
+        last.pop(found.exit.event.node, None)
     for event in sorted(last.values(), key=lambda one: one.time):
         if event.kind != "panic" or event.time > seen:
             continue

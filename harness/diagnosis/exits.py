@@ -13,6 +13,7 @@ import msgspec
 
 from checkers.columns import OK
 from checkers.record import TraceEvent
+from checkers.runs.crashes import FATAL_SIGNALS, INNER_CRASH
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault, disturbances
@@ -51,7 +52,7 @@ NOUNS = {
 
 
 class Exit(NamedTuple):
-    """A node stopped by itself. ``error`` is what it said; empty if it said nothing."""
+    """A node, or a part of it, stopped by itself. ``error`` is what it said; empty if it said nothing."""
 
     event: TraceEvent
     error: str
@@ -63,6 +64,10 @@ class Exit(NamedTuple):
 
     @property
     def subject(self) -> str:
+        if self.event.kind == INNER_CRASH:
+            return f"a thread or child process of {self.event.node} crashed"
+        if self.event.kind == "killed":
+            return f"{self.event.node} crashed while it was being stopped"
         return f"{self.event.node} {'crashed' if self.ended is None else 'could not start'}"
 
     @property
@@ -175,6 +180,8 @@ def exit_behind(
     lost = [one for one in incidents if one.is_of_service]
     if not (case.is_real and lost):
         return None
+    if (inner := _crash_without_exit(case, lost[0])) is not None:
+        return inner._replace(faults=_faults_before(case, inner, faults))
     cited = {event.index for one in lost for event in one.events}
     suspects = {one.facts.node for one in lost}
     found = []
@@ -193,6 +200,14 @@ def exit_behind(
     first = min(found, key=lambda event: (event.node != lost[0].facts.node, event.time))
     exited = exit_at(case, first, events)
     return exited._replace(faults=_faults_before(case, exited, faults))
+
+
+def _crash_without_exit(case: Case, incident: Incident) -> Exit | None:
+    """Return the crash of a thread, of a child, or of a node that was being stopped, if the incident is one."""
+    if not (incident.facts.exit and incident.events and incident.events[-1].kind in (INNER_CRASH, "killed")):
+        return None
+    statuses = (str(-number) for number, name in FATAL_SIGNALS.items() if name == incident.facts.signal)
+    return Exit(incident.events[-1], quoted(incident.facts.line, case), next(statuses, ""), None)
 
 
 def _first_alike(case: Case, life: Sequence[TraceEvent]) -> TraceEvent:

@@ -64,9 +64,14 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         return f"{self.sign}:{checksum(self.crash)}"
 
     def name_in(self, names: Container[str]) -> str:
-        """Return ``name``, or the name that earlier releases gave it if ``names`` has that. It covers quoted data."""
-        earlier = f"{self.sign}:{_checksum_of_words(self.crash)}"
-        return earlier if self.crash and earlier in names else self.name
+        """Return ``name``, or a name that earlier releases gave it if ``names`` has that.
+
+        Their checksums covered quoted data, and they called every crash of a real node ``startup:panic``.
+        """
+        signs = (self.sign, "startup:panic") if self.sign == "startup:crash" else (self.sign,)
+        checksums = (_checksum_of_words(self.crash), checksum(self.crash)) if self.crash else ()
+        spellings = (f"{sign}:{word}" for sign in signs for word in checksums)
+        return next((name for name in spellings if name in names), self.name)
 
     @property
     def has_cause(self) -> bool:

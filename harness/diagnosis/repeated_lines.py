@@ -1,4 +1,4 @@
-"""Reads what nodes kept logging: during an outage, or after the last heal of a run that passed. Also finds crashes.
+"""Reads what nodes kept logging: during an outage, or after the last heal of a run that passed.
 
 Unrelated outages share their anomaly, but seldom these lines.
 """
@@ -34,17 +34,16 @@ BACKOFF = 2
 """A node that retries may pause this many times longer than it has before."""
 ERRORS_MAX = 3
 """A run or a campaign warns of at most this many logged errors."""
-EXCUSING_CRASHES = frozenset({"disk", "resource"})
-"""Under these fault types, a crash is a proper response."""
 
 
 class LoggedError(msgspec.Struct, frozen=True):
-    """A crash that ``nodes`` logged, or an error that they kept logging. ``line`` quotes the first of them."""
+    """An error that ``nodes`` kept logging. ``line`` quotes the first of them."""
 
     template: str
     nodes: list[str]
     line: str
     is_crash: bool = False
+    """The journals of earlier releases also list the crashes in the logs of valid runs."""
 
 
 def are_alike(lines: frozenset[str], other_lines: frozenset[str]) -> bool:
@@ -82,22 +81,13 @@ def _repeated(lines: Iterable[LogLine], since_ns: int, until_ns: float) -> list[
 
 
 def logged_errors(case: Case) -> list[LoggedError]:
-    """Return what the logs of a real run show beyond its history: crashes first, then errors that lasted."""
+    """Return the errors that the nodes of a real run kept logging after the last heal."""
     if case.directory is None or not case.is_real:
         return []
     injected = [one for one in faults(of_nemesis(case.history)) if one.start is not None]
     errors = [line for line in logs.lines(case.directory, around=case.end) if line.is_error]
-    is_excused = any(one.family in EXCUSING_CRASHES for one in injected)
-    crashes = [] if is_excused else _crashes(errors, case.end)
-    crashed = {line.template for line in crashes}
-    others = [line for line in errors if line.template not in crashed]
-    lasting = _lasting(others, Timeline(injected), case.end, case.directory)
-    return [*_by_template(crashes, case, is_crash=True), *_by_template(lasting, case)][:ERRORS_MAX]
-
-
-def _crashes(errors: Iterable[LogLine], end_ns: int) -> list[LogLine]:
-    """Return the crash reports that nodes logged during a run. Its final shutdown does not count."""
-    return [line for line in errors if line.is_crash and line.time is not None and 0 <= line.time <= end_ns]
+    lasting = _lasting(errors, Timeline(injected), case.end, case.directory)
+    return [*_by_template(lasting, case)][:ERRORS_MAX]
 
 
 def _lasting(errors: Iterable[LogLine], timeline: Timeline, end: int, directory: Path) -> list[LogLine]:
@@ -116,13 +106,13 @@ def _lasting(errors: Iterable[LogLine], timeline: Timeline, end: int, directory:
     return [line for line in lasting if line.template not in usual]
 
 
-def _by_template(lines: Iterable[LogLine], case: Case, *, is_crash: bool = False) -> Iterator[LoggedError]:
+def _by_template(lines: Iterable[LogLine], case: Case) -> Iterator[LoggedError]:
     groups: dict[str, list[LogLine]] = {}
     for line in lines:
         groups.setdefault(line.template, []).append(line)
     for template, group in groups.items():
         nodes = list(dict.fromkeys(line.node for line in group))
-        yield LoggedError(template, nodes, _quote(group[0], case), is_crash)
+        yield LoggedError(template, nodes, _quote(group[0], case))
 
 
 def _lasts(repeats: Sequence[LogLine], since_ns: int, end_ns: int) -> bool:

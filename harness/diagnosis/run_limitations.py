@@ -42,18 +42,13 @@ def of_faults(case: Case, faults: Sequence[Fault]) -> list[Limitation]:
 
 
 def of_logs(case: Case) -> list[Limitation]:
-    """Return the crashes in the logs of a valid run, and the errors that lasted until its end."""
+    """Return the errors in the logs of a valid run that lasted until its end."""
     return [of_logged_error(error) for error in logged_errors(case)] if case.verdict == "valid" else []
 
 
 def of_logged_error(error: LoggedError, where: str = "") -> Limitation:
-    """Describe a crash or a lasting error. ``where`` begins the text, if that must name the run."""
+    """Describe a lasting error. ``where`` begins the text, if that must name the run."""
     nodes = prose.listing(error.nodes)
-    if error.is_crash:
-        subject = f'{where}{nodes} logged a crash: "{error.line}"'
-        return Limitation(
-            Kind.LOGGED_CRASH, subject, f"see its stack trace in nodes/{error.nodes[0]}/{LOG_FILE}"
-        )
     subject = f'{where}{nodes} kept logging an error after the last heal, until the run ended: "{error.line}"'
     remedy = f"look at nodes/{error.nodes[0]}/{LOG_FILE}, and if this node or a peer is broken, let `ready` see that"
     return Limitation(Kind.LASTING_ERROR, subject, remedy)

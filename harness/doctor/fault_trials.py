@@ -110,7 +110,8 @@ def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | Job
         return Row(PART, Status.PROBLEM, with_advice(result.message))
     again = [f"next: {result.replay}"]
     if result.verdict == "invalid":
-        if family in CRASHES and result.sign == "startup:panic" and not is_doubtful(result, spec):
+        is_crash = result.sign in ("startup:panic", "startup:crash")
+        if family in CRASHES and is_crash and not is_doubtful(result, spec):
             return Row(PART, Status.PROBLEM, f"a node does not start again: {_reason(result)}", again)
         return None
     if result.undecided == "run":  # the user's code raised an exception

@@ -29,6 +29,7 @@ from harness.live.links.recorded_network import RecordedNetwork
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Wires
+from harness.live.members import inner_crashes
 from harness.live.members.clock_readings import Reading, error_of_clock
 from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.listener import Listener
@@ -182,6 +183,10 @@ class LiveCluster(LiveRuntime):
         self.files = FileChanges(self.folders.values())
         self.files.on("trace-", self._follower.poll)
         self.files.on(LOG_FILE, self._date_logs)
+        # A protocol's node has no children, and writes its exceptions to the trace itself.
+        watched = [] if self.own else [member.runner for member in members]
+        self._inner_crashes = inner_crashes.InnerCrashes(watched, self.note)
+        self.files.on(LOG_FILE, self._inner_crashes.read_logs, inner_crashes.GAP_S)
         self._disk_events = disk_events.DiskEventReader(self.folders, hear)
         self.files.on(disk_events.FILE, self._disk_events.poll)
         self._control_id = 0
@@ -218,6 +223,7 @@ class LiveCluster(LiveRuntime):
 
     async def start_all(self) -> None:
         """Start every node, and start the run's clock once the cluster is set up. Raises StartError."""
+        self._inner_crashes.open()
         for operator in self._operators:
             await operator.prepare()
         awake = [member for name, member in self._members.items() if self._roster.may_start(name)]
@@ -265,6 +271,7 @@ class LiveCluster(LiveRuntime):
 
     async def close(self) -> None:
         """Kill every node and release its resources."""
+        await self._inner_crashes.close()
         await self.cancel()
         for name, member in self._members.items():
             if not self.own and member.initialised and member.spoke_ns and member.unanswered:
@@ -321,6 +328,7 @@ class LiveCluster(LiveRuntime):
         for operator in self._operators:
             await operator.starting(member)
         await member.spawn()
+        self._inner_crashes.started(member.runner)
         if self.traced:
             self._follower.started(member.name, member.folder / f"trace-{member.incarnation}.jsonl")
 
@@ -403,6 +411,7 @@ class LiveCluster(LiveRuntime):
     def _on_exit(self, node: str) -> None:
         member = self._members[node]
         self._follower.ended(node)
+        self._inner_crashes.read_log(node)
         status = member.runner.exit_status
         # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
         # the node is being removed from the cluster.
@@ -417,22 +426,28 @@ class LiveCluster(LiveRuntime):
         if member.losing_power:
             return  # ``power_loss`` writes the event to the trace, once it knows how much data was lost
         if by_itself:
+            circumstances = {
+                "job": any(operator.is_job(member) for operator in self._operators),
+                "joining": not self.own and node not in self._roster.members,
+                "supervised": self._restart_if_supervised(member),
+            }
             if node not in self._follower.panicked:
-                joining = {} if self.own or node in self._roster.members else {"joining": True}
-                self.note(node, "panic", {"why": member.end, **joining})
-            self._ended_by_itself(member)
+                known = {name: True for name, holds in circumstances.items() if holds}
+                self.note(node, "panic", {"why": member.end, "exit_status": status, **known})
         else:
             self.note(node, "killed", {"exit_status": status, **member.repair})
 
-    def _ended_by_itself(self, member: Member) -> None:
+    def _restart_if_supervised(self, member: Member) -> bool:
+        """Plan the restart of a node that has stopped by itself. Return whether a supervisor does that."""
         for operator in self._operators:
             if (delay_s := operator.restart_delay_s(member)) is not None:
                 self._restarting.add(member.name)
                 self.spawn(self._restart(member.name, delay_s))
-                return
+                return True
         # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
         if member.machine.outlived:
             self.spawn(self.start(member.name))
+        return False
 
     async def _restart(self, node: str, after_s: float) -> None:
         await asyncio.sleep(after_s)
@@ -711,7 +726,7 @@ class LiveCluster(LiveRuntime):
             except OutOfReachError:
                 return  # the node stays down; its unreachable host has already been reported
             except StartError as e:
-                self.note(node, "panic", {"why": str(e)})
+                self.note(node, "panic", {"why": str(e), "failed_start": True})
                 return
         if wait_s is not None:
             self.spawn(self._initialise_eventually(member, member.incarnation))

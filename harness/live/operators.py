@@ -32,6 +32,11 @@ class Operator:
         del member
         return None
 
+    def is_job(self, member: Member) -> bool:
+        """Return whether a node that has just exited may have done so because its work is done."""
+        del member
+        return False
+
     def admitting(self, node: str, members: Sequence[str]) -> AbstractContextManager[None]:
         """Return the context in which a node restarts to join ``members``."""
         del node, members

@@ -240,6 +240,8 @@ def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, A
         options["stale_commits"] = True
     if promises.drift_ppm and "leases" in chosen:
         options["server_drift_ppm"] = promises.drift_ppm
+    if promises.panics_by_design:
+        options["panics_by_design"] = True
     if promises.fresh_reads is not None:
         options["linearizable"] = promises.fresh_reads
     if promises.unacknowledged_converge is not None:

@@ -20,8 +20,6 @@ from workloads import drivers, registry
 
 SILENT_S = 1e6
 """the ``startup`` deadline of nodes that write no trace of their startup: none. ``progress`` covers them instead"""
-SUPERVISED = 1_000_000
-"""how often a supervised node may crash: any number of times. One that stays down is reported regardless"""
 LIVENESS = ("catch-up", "progress")
 """the checkers that read the trace of every system, whatever its description and the workload list"""
 
@@ -129,7 +127,6 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
     nodes = adapter.default_nodes if isinstance(adapter, ClientFileAdapter) else None
     return of_program(
         adapter.name,
-        {} if adapter.restart_s is None else {"panics_max": SUPERVISED},
         adapter=adapter,
         requests=frozenset(adapter.requests),
         workloads=_workload_names(adapter.workloads),
@@ -153,8 +150,8 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
     )
 
 
-def of_program(name: str, options: Mapping[str, Any] | None = None, **known: Any) -> SystemUnderTest:
-    """Describe a system whose nodes are programs. ``options`` are for its checkers, and ``known`` are fields."""
+def of_program(name: str, **known: Any) -> SystemUnderTest:
+    """Describe a system whose nodes are programs. ``known`` are its fields."""
     unknown: dict[str, Any] = {
         "build": _no_core,
         "messages": None,
@@ -162,7 +159,7 @@ def of_program(name: str, options: Mapping[str, Any] | None = None, **known: Any
         "requests": frozenset(),
         "monitors": ("startup", "takeover", *LIVENESS),
         "half_connected": False,
-        "checker_options": lambda _n, _config: {"startup_s": SILENT_S, **(options or {})},
+        "checker_options": lambda _n, _config: {"startup_s": SILENT_S},
     }
     return SystemUnderTest(name=name, **unknown | known)
 
@@ -179,7 +176,8 @@ def of_compose(adapter: ComposeAdapter) -> SystemUnderTest:
         return replace(sut, monitors=(*sut.monitors, "health"), run_defaults={"env": "docker"})
     return replace(
         sut,
-        monitors=("health",),
+        monitors=("health", "startup"),
+        checker_options=lambda _n, _config: {"startup_s": SILENT_S, "exceptions_only": True},
         defaults={"workload": drivers.NAME},
         run_defaults={"env": "docker", "workload": drivers.NAME, "interval": adapter.recovery_s},
         is_application=True,

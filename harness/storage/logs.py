@@ -14,7 +14,7 @@ import msgspec
 
 from harness.storage.json_file import read_json
 from harness.storage.shrunk import FOLDER
-from harness.storage.stack_traces import is_crash, stack_traces
+from harness.storage.stack_traces import stack_traces
 from harness.storage.store import write_atomic
 from splitbrain_io.log_lines import COLOUR, template
 
@@ -39,8 +39,6 @@ class LogLine(NamedTuple):
     template: str
     frames: tuple[bytes, ...] = ()
     """all lines of a stack trace, whose exception is ``text``; empty for an ordinary line"""
-    is_crash: bool = False
-    """whether that trace reports the end of a thread or process, unlike an exception that was handled"""
 
     @property
     def is_error(self) -> bool:
@@ -110,8 +108,7 @@ def _lines_of(node: str, path: Path, part: range) -> Iterator[LogLine]:
             sample = bisect_left(sizes, offsets[at] + 1, key=lambda pair: pair[1])
             time = sizes[sample][0] if sample < len(sizes) else None
             frames = tuple(texts[at:following]) if trace else ()
-            crashed = bool(frames) and is_crash(frames, texts[at - 1] if at else b"")
-            yield LogLine(node, skipped + at + 1, time, shown, words, frames, crashed)
+            yield LogLine(node, skipped + at + 1, time, shown, words, frames)
 
 
 def errors_before(logged: Iterable[LogLine], time: int) -> set[str]:

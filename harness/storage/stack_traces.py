@@ -14,8 +14,6 @@ RUST_START = re.compile(rb"thread '.*' (?:\(\d+\) )?panicked at ")
 RUST_FRAME = re.compile(rb"stack backtrace:|note: .*RUST_BACKTRACE|\s+\d+: |\s+at ")
 ERLANG_START = re.compile(rb"(.*  )crasher:\s*$")
 ERLANG_EXCEPTION = re.compile(rb"\s+exception (?:error|exit|throw): ")
-UNCAUGHT = re.compile(rb"Exception in thread |Unhandled exception\. ")
-"""With these words the JVM, Python and .NET report an exception that ended a thread."""
 AT_FRAME = re.compile(rb"\s+at \S.*(?:\)|:\d+|\]|:line \d+)[\s{]*$")
 AT_CONTINUATION = re.compile(rb"\s+at \S|\s*Caused by: |\s+Suppressed: |\s+\.\.\. \d+ |\s+--- End of ")
 EXCEPTION = re.compile(rb"(?:Error|Exception|Throwable)\b")
@@ -39,14 +37,6 @@ def stack_traces(lines: Sequence[bytes]) -> Iterator[StackTrace]:
         else:
             yield found
             at = found.stop
-
-
-def is_crash(trace: Sequence[bytes], line_before: bytes) -> bool:
-    """Return whether a trace reports the end of a thread or process. Handled exceptions are logged too."""
-    first = trace[0]
-    if PYTHON_START in first:
-        return bool(UNCAUGHT.search(line_before))
-    return any(start.match(first) for start in (GO_START, RUST_START, ERLANG_START, UNCAUGHT))
 
 
 def _trace_at(lines: Sequence[bytes], start: int) -> StackTrace | None:

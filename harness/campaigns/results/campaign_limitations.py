@@ -97,11 +97,12 @@ def _of_hunt(tried: Tried) -> Iterator[Limitation]:
 
 
 def _logged_errors(entries: Sequence[Entry]) -> Iterator[Limitation]:
-    """Yield each crash or lasting error in the logs of valid runs. The rarest come first, as routine ones recur."""
+    """Yield each lasting error in the logs of valid runs. The rarest come first, as routine ones recur."""
     by_template: dict[str, list[tuple[str, LoggedError]]] = {}
     for entry in entries:
         for error in entry.logged_errors:
-            by_template.setdefault(error.template, []).append((entry.folder, error))
+            if not error.is_crash:
+                by_template.setdefault(error.template, []).append((entry.folder, error))
     for runs in sorted(by_template.values(), key=len)[:ERRORS_MAX]:
         directory, error = runs[0]
         yield of_logged_error(error, f"in {count(len(runs), 'valid run')} (first seen in {directory}): ")

@@ -276,18 +276,15 @@ class StackOperator(Operator):
         return f"docker compose has not started all services {waited}; see {self._folder / LOG}"
 
     def restart_delay_s(self, member: Member) -> float | None:
-        if self._has_done_its_job(member):
+        if self.is_job(member) and self._is_undisturbed:  # after a fault, it may be a worker that gave up
             self._stack.finished.add(member.name)
             self.cluster.spawn(self.cluster.keep_down(member.name))
             return None
         return self._services[member.name].note_crash(member.runner.exit_status)
 
-    def _has_done_its_job(self, member: Member) -> bool:
-        """Return whether a node that has exited is a slow job. A worker that gives up after a fault is none."""
+    def is_job(self, member: Member) -> bool:
         name = self._stack.replicas[member.name].service
-        if member.runner.exit_status != 0 or not jobs.may_be_job(self._stack.project.services[name]):
-            return False
-        return self._is_undisturbed
+        return member.runner.exit_status == 0 and jobs.may_be_job(self._stack.project.services[name])
 
     async def await_recovery(self) -> None:
         """Wait until every service is healthy again, and record in the trace whether it is."""

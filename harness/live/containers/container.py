@@ -177,6 +177,8 @@ class ContainerRunner(LocalRunner):
             limit_memory(self.container, None, self._own_limit)
             self._limited = False
         self.container.start()
+        self.container.reload()
+        self.first_pid = int(self.container.attrs["State"]["Pid"]) if is_local(self.container) else None
 
     def exec(self, argv: list[str]) -> str:
         if self.container is None:

@@ -48,6 +48,8 @@ class Runner(ABC):
         self.fake_clock = fake_clock
         self.up = False
         self.exit_status: int | None = None
+        self.first_pid: int | None = None
+        """the process from which those of the latest start descend, if it runs on this machine"""
         self.is_daemon = False
         """whether the node has outlived the process that launched it. Its own exit status cannot be known then"""
         self.log_sizes: Sizes = []

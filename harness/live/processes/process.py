@@ -237,6 +237,7 @@ class ProcessRunner(LocalRunner):
             self._process = self._launch(command)
         except OSError as e:
             raise StartError(f"node {self.name}: cannot run {e.filename or command[0]}: {e.strerror}") from e
+        self.first_pid = self.pid
         self._reaper.watch(self.pid)
         if self.fake_clock is not None and (pipe := self._request_pipe) is not None:
             self.fake_clock.expect_requests_on(pipe)

@@ -12,7 +12,7 @@ from harness.gating.output import reports
 from harness.gating.results.decision import CORRECT, Section
 from harness.gating.simulated.failures.correctness import tolerated_by
 from harness.running.verdict.startup_log_redaction import EXAMPLE_MAX, with_safe_examples
-from tests.checkers.histories import History, types
+from tests.checkers.histories import History
 from tests.checkers.traces import judge
 from tests.text import mentions
 
@@ -36,8 +36,8 @@ def disk_fault(target, **seen):
 @pytest.mark.parametrize(
     ("kind", "data", "ops", "listed"),
     [
-        ("panic", {}, [], "panic"),
-        ("panic", {}, disk_fault("n1"), "panic"),
+        ("panic", {}, disk_fault("n1"), "promised-panic"),
+        ("panic", {"supervised": True}, disk_fault("n1"), "supervised-exit"),
         ("panic", {}, disk_fault("n0"), "exit-in-fault"),
         ("panic", {}, disk_fault("n0", damaged=1, up=True), "exit-in-fault"),
         ("panic", {}, disk_fault("n0", damaged=1, up=False), "restored-data"),
@@ -46,11 +46,10 @@ def disk_fault(target, **seen):
     ],
 )
 def test_each_kind_is_listed_with_its_node_time_and_error(kind, data, ops, listed):
-    result = restarted(kind, {"why": "bad page", **data}, ops=ops)
+    result = restarted(kind, {"why": "bad page", **data}, ops=ops, panics_by_design=True)
     [one] = result.tolerated
     assert (result.verdict, one.type, one.count) == ("valid", listed, 1)
     assert mentions(one.example, "n0", "1.50 s", "bad page")
-    assert bool(one.options) == (listed == "panic")
 
 
 @pytest.mark.parametrize("status", [-9, -15, 0, 137, 143, None])
@@ -58,22 +57,9 @@ def test_the_kill_or_stop_of_a_fault_is_not_listed(status):
     assert not restarted("killed", {"exit_status": status}).tolerated
 
 
-@pytest.mark.parametrize(("status", "signal"), [(-6, "SIGABRT"), (134, "SIGABRT"), (-11, "SIGSEGV")])
-def test_a_crash_during_a_stop_is_listed_and_counted(status, signal):
-    result = restarted("killed", {"exit_status": status})
-    [one] = result.tolerated
-    assert (result.verdict, one.type, result.coverage["panics"]) == ("valid", "crash-in-stop", 1)
-    assert mentions(one.example, "n0", signal)
-
-
-def test_one_forbidden_crash_is_no_crash_loop():
-    assert types(restarted("panic", {"why": "bad page"}, panics_max=1)) == ["panic"]
-    assert types(restarted("panic", {"why": "bad page"}, panics_max=1, ops=disk_fault("n0"))) == []
-
-
 def test_a_quoted_error_is_short_and_has_no_secret(monkeypatch):
     monkeypatch.setenv("DB_PASSWORD", "x7-Tq93-zzKp")
-    result = restarted("panic", {"why": "x7-Tq93-zzKp is wrong" + " again" * 1000})
+    result = restarted("panic", {"why": "x7-Tq93-zzKp is wrong" + " again" * 1000}, panics_by_design=True)
     [one] = with_safe_examples(result, Path("run"), ["n0"]).tolerated
     assert "Tq93" not in one.example
     assert "is wrong" in one.example
@@ -81,7 +67,7 @@ def test_a_quoted_error_is_short_and_has_no_secret(monkeypatch):
 
 
 def test_the_gate_lists_what_its_hunt_tolerated():
-    covered = CheckedScope.of([restarted("panic", {"why": "bad page"})])
+    covered = CheckedScope.of([restarted("panic", {"why": "bad page"}, panics_by_design=True)])
     tried = Mock(by_workload={"register": WorkloadTotals.of_run(1, 1, covered, is_valid=True)})
     answer = Answer(summary="All were valid.", tolerated=tolerated_by(tried))
     *_, line = reports.console_lines(Section(protocol="db", question=CORRECT, answer=answer, seconds=0))

@@ -8,10 +8,8 @@ import pytest
 
 from checkers.history import Op
 from checkers.liveness.startup import Startup
-from checkers.record import TraceEvent
 from tests.checkers.histories import History, types
 from tests.checkers.traces import Event, judge
-from tests.text import mentions
 
 NODES = ["n0", "n1"]
 
@@ -73,18 +71,19 @@ def test_time_under_faults_does_not_count() -> None:
     assert types(judge(Startup(), *STUCK, ops=ops(end=5000), startup_s=3)) == ["stuck-startup"]
 
 
-def test_panics() -> None:
-    alone = [started("n0", 0), panic("n0", 5)]
-    assert types(judge(Startup(), *alone)) == ["panic"]
-    assert types(judge(Startup(), *alone, started("n0", 9), role("n0", 10))) == []
-    assert types(judge(Startup(), *alone, ops=ops((1, None)))) == []  # what is not healed may start it again
-    loop = [event for i in range(3) for event in (started("n0", 10 * i), panic("n0", 10 * i + 5))]
-    assert types(judge(Startup(), *loop, started("n0", 90), role("n0", 91))) == ["panic-loop"]
-    assert types(judge(Startup(), *loop, panics_max=4)) == ["panic"]
-    never_up = [panic("n0", 10 * i) for i in range(3)]  # a log that cannot even be read
-    (anomaly,) = judge(Startup(), *never_up).anomalies
-    assert (anomaly.type, anomaly.trace_indexes) == ("panic-loop", [0, 1, 2])
-    assert mentions(anomaly.explanation, "0.020000 s", "the log is torn")
+def test_a_node_must_come_back_even_if_it_may_panic() -> None:
+    def found(*events: Event, **options: Any) -> list[str]:
+        return types(judge(Startup(), started("n0", 0), *events, panics_by_design=True, **options))
+
+    assert found(panic("n0", 5)) == ["panic"]
+    assert found(panic("n0", 5), started("n0", 9), role("n0", 10)) == []
+    assert found(panic("n0", 5), ops=ops((1, None))) == []  # what is not healed may start it again
+
+
+def test_a_start_that_failed_counts_only_if_the_node_stays_down() -> None:
+    failed = ("n0", "panic", {"why": "did not respond to init", "failed_start": True}, 5)
+    assert types(judge(Startup(), failed)) == ["panic"]
+    assert types(judge(Startup(), failed, started("n0", 9), role("n0", 10))) == []
 
 
 @pytest.mark.parametrize(
@@ -113,30 +112,6 @@ def test_a_fault_may_hinder_joining_while_it_is_being_injected(since_ms, is_excu
     h.nemesis("partition", {"fault": 0, "phase": "stop", "targets": ["n3"]}, at_ms=40)
     exited = ("n3", "panic", {"why": "no peers", "joining": True}, 20)
     assert (types(judge(Startup(), started("n3", 10), exited, ops=h.ops)) == []) == is_excused
-
-
-@pytest.mark.parametrize(("since", "found"), [(15, []), (26, ["panic-loop"]), (None, ["panic-loop"])])
-def test_a_panic_while_a_disk_is_being_put_at_fault_is_excused(since: int | None, found: list[str]) -> None:
-    """The fault is recorded at its end, but it counts from its beginning, also online."""
-    loop = [event for i in range(3) for event in (started("n0", 10 * i), panic("n0", 10 * i + 5))]
-    value: dict[str, Any] = {"fault": 0, "phase": "start", "targets": ["n0"]}
-    told = value if since is None else value | {"since": since * 1_000_000}
-    h = History()
-    h.nemesis("disk", told, at_ms=27)
-    h.nemesis("disk", {"fault": 0, "phase": "stop", "targets": ["n0"]}, at_ms=40)
-    events = [*loop, started("n0", 50), role("n0", 51)]
-    assert types(judge(Startup(), *events, ops=h.ops)) == found
-    online = Startup()
-    for index, (node, kind, data, at_ms) in enumerate(loop):
-        online.observe_trace(TraceEvent(index, at_ms * 1_000_000, node, kind, data))
-        assert not online.violated()
-    online.observe_all(h.ops)
-    for index, (node, kind, data, at_ms) in enumerate(
-        [started("n0", 50), role("n0", 51), role("n0", 30_000)]
-    ):
-        online.observe_trace(TraceEvent(6 + index, at_ms * 1_000_000, node, kind, data))
-    assert online.violated() == bool(found)
-    assert types(online.result()) == found
 
 
 def test_who_never_started() -> None:
@@ -171,20 +146,3 @@ def test_a_member_that_was_removed_has_nothing_to_do() -> None:
     assert types(judge(Startup(), *STUCK, *before, *removed, ops=ops())) == []
     # one of two voters is no majority: that change was never decided
     assert types(judge(Startup(), *STUCK, *before, removed[0], ops=ops())) == ["stuck-startup"]
-
-
-@pytest.mark.parametrize(
-    ("data", "options", "found"),
-    [
-        ({"cause": "exception"}, {}, ["exception"]),
-        ({"cause": "exception"}, {"panics_max": 3}, []),
-        ({"cause": "disk"}, {}, []),
-        ({"cause": "corrupt-log"}, {}, []),
-        ({}, {}, []),
-    ],
-)
-def test_a_restart_does_not_excuse_an_exception(data: dict, options: dict, found: list[str]) -> None:
-    crash = ("n0", "panic", {"why": "AssertionError", **data}, 5)
-    assert (
-        types(judge(Startup(), started("n0", 0), crash, started("n0", 9), role("n0", 10), **options)) == found
-    )

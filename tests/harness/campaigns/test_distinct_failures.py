@@ -162,6 +162,7 @@ def test_a_crash_that_quotes_data_keeps_its_accepted_name():
     accepted = "startup:panic:04ccb17c"
     assert failure.name_in({accepted}) == accepted
     assert failure.name_in({"startup:panic:00000000"}) == failure.name != accepted
+    assert Identity("startup:crash", crash=torn(70)).name_in({failure.name}) == failure.name
 
 
 def test_another_error_with_the_same_anomaly_is_unseen():

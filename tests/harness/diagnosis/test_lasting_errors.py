@@ -11,13 +11,12 @@ from harness.campaigns.results.hunt_coverage import Tried
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import Room, brief, run_headline
 from harness.diagnosis.repeated_lines import LoggedError, logged_errors
-from harness.diagnosis.run_limitations import of_logs
 from harness.limitations import Effect, Kind
 from harness.report import run_report
 from harness.storage import run_reader
 from tests.harness.campaigns.test_warnings import valid
 from tests.harness.diagnosis.runs import Run, S, cut
-from tests.harness.report.node_logs import TRACEBACK, write_log
+from tests.harness.report.node_logs import write_log
 
 ERROR = "ERROR cannot open table {}: <b>corrupt</b> `file`"
 RETRIES = (11, 13, 16)
@@ -88,25 +87,7 @@ def test_a_campaign_counts_the_errors_that_it_does_not_quote(errors, warnings):
     assert ("2 more" in found[-1].subject) == (errors == 5)
 
 
-PANIC = "thread 'a' panicked at a.rs:1:2:\nno entry"
-JAVA = "java.io.IOException: refused\n\tat a.B.c(B.java:3)"
-PYTHON = "\n".join(TRACEBACK)
-
-
-@pytest.mark.parametrize(
-    ("at", "text", "changes", "warns"),
-    [
-        (1, PANIC, {}, True),
-        (7, "[error]   crasher:\n[error]     exception exit: badarg", {}, True),
-        (7, f'Exception in thread "a" {JAVA}', {}, True),
-        (7, JAVA, {}, False),
-        (7, f"Exception in thread a:\n{PYTHON}", {}, True),
-        (7, f"ERROR retrying\n{PYTHON}", {}, False),
-        (21, PANIC, {}, False),  # a part of the shutdown
-        (12, PANIC, {"family": "disk"}, False),
-        (12, PANIC, {"family": "pause"}, True),
-    ],
-)
-def test_a_crash_counts_once_unless_a_disk_fault_explains_it(tmp_path, at, text, changes, warns):
-    found = of_logs(stored(tmp_path, (at, at), text, **changes))
-    assert [(one.kind, one.effect) for one in found] == [(Kind.LOGGED_CRASH, Effect.WARNING)] * warns
+def test_the_crash_in_an_earlier_journal_is_no_lasting_error():
+    entry = valid(0, "", "")
+    entry.logged_errors = [LoggedError("panic", ["n0"], "panic", is_crash=True)]
+    assert not limitations([entry])

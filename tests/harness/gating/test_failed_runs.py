@@ -124,8 +124,8 @@ def test_only_what_is_more_frequent_or_weakens_the_verdict_is_notable():
     runs = [real_run(f"001-base-{n}", "usual") for n in range(4)]
     runs += [real_run(f"001-change-{n}", "usual", "frequent") for n in range(4)]
     pairs = tolerated_events.paired(runs)
-    hunt = [real_run("hunt", "usual", "once", "panic"), *(change for _, change in pairs)]
+    hunt = [real_run("hunt", "usual", "once", "dropped-output"), *(change for _, change in pairs)]
     lines = " ".join(tolerated_events.notable(hunt, pairs))
-    assert mentions(lines, "frequent", "panic")
+    assert mentions(lines, "frequent", "dropped-output")
     assert "usual" not in lines
     assert "once" not in lines

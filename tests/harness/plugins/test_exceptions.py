@@ -62,8 +62,8 @@ def test_the_console_and_the_report_show_the_traceback(
     assert f"<pre>{outer}\n{inner}</pre>" in (tmp_path / "report.html").read_text()
 
 
-def test_an_explicit_panics_max_tolerates_exceptions(tmp_path: Path) -> None:
-    assert startup(run(tmp_path, "message", panics_max=3)).verdict == "valid"
+def test_the_promise_to_panic_covers_exceptions(tmp_path: Path) -> None:
+    assert startup(run(tmp_path, "message", panics_by_design=True)).verdict == "valid"
 
 
 @pytest.mark.nightly

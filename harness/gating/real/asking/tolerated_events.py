@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from checkers.liveness.repairs import CRASH
 from checkers.result import Tolerated
 from harness.comparing.significance import fisher
 from harness.gating.real.executing.runs import RealRun
 from splitbrain_io.english import count
 
-WEAKENING = (CRASH, "dropped-output")
-"""These events weaken a verdict. A crash without a fault may be a defect, and a dropped line a wrong reply."""
+WEAKENING = ("dropped-output",)
+"""These events weaken a verdict. A dropped line may be a wrong reply."""
 LEVEL = 0.11
 """Fisher's test has this significance level, which three runs against none reach."""
 

@@ -29,5 +29,5 @@ def test_the_verdict_quotes_the_line_that_explains_the_crash(tmp_path):
         bin=str(program), env="process", workload="echo", nodes=1, time_limit=2, rate=30, faults=[kill]
     )
     outcome = execute(spec, tmp_path / "run", report=False)
-    [crash] = [one for result in outcome.results for one in result.tolerated if one.type == "panic"]
-    assert mentions(crash.example, "n0", "page 7")
+    [crash] = [one for result in outcome.results for one in result.anomalies if one.type == "panic"]
+    assert mentions(crash.explanation, "n0", "page 7")

@@ -1,0 +1,301 @@
+"""Finds the crashes in a trace, and decides which of them are failures (docs/promises.md). ``startup`` reports them.
+
+Three kinds of event show a crash (nodes/README.md): ``panic``, if a node stopped by itself; ``killed``, if it died of
+a fatal signal while it was being stopped; and ``inner_crash``, for a thread or a child process. One crash may leave
+several of them, as when a program logs a panic and then exits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, IntEnum
+from typing import Any
+
+import msgspec
+
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, NUMBER, Option
+from checkers.faults import STABILITY, Fault
+from checkers.formatting import seconds
+from checkers.record import TraceEvent
+from checkers.result import Anomaly
+from checkers.runs import earlier
+from checkers.stepwise import KEPT_MAX, SECOND
+
+INNER_CRASH = "inner_crash"
+KINDS = frozenset({INNER_CRASH, "panic", "killed", "power_lost", "started"})
+"""the events that show a crash, or separate it from the next"""
+FATAL_SIGNALS = {4: "SIGILL", 5: "SIGTRAP", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
+"""These are the numbers on Linux, where nodes run. A run may be checked on Windows, which has no SIGBUS."""
+CRASH_STATUSES = {code: name for number, name in FATAL_SIGNALS.items() for code in (-number, 128 + number)}
+"""exit status -> a signal that the harness never sends. Shells and containers add 128 to its number"""
+SAME_CRASH_NS = 2 * SECOND
+"""A node's events belong to one crash if they come this soon after the first, and before the next start."""
+REACTION_NS = 2 * SECOND
+"""A node may notice a disk error or a lack of memory this long after the fault has ended."""
+STARTING_NS = SECOND
+"""A node that has served nothing may still be looking for its peers this long after the run has begun."""
+SHOWN_MAX = 5
+"""how many trace events an anomaly lists"""
+
+PANICS_BY_DESIGN = Option(
+    "panics_by_design",
+    BOOLEAN,
+    "whether a node may panic, abort or exit, provided that it comes back",
+    False,
+)
+PANICS_MAX = Option("panics_max", NUMBER, "is in runs and campaigns of earlier releases", hidden=True)
+AFTERMATH_S = shared.ALLOWANCE_S.using(
+    "for how long after a fault a supervised node may exit", shared.ALLOWANCE_S.default
+)
+OPTIONS = (PANICS_BY_DESIGN, AFTERMATH_S, PANICS_MAX)
+
+
+class Gravity(IntEnum):
+    """How something ended. The graver it is, the less can excuse it."""
+
+    EXIT = 0
+    """an exit status, or a signal that does not indicate a bug, such as the SIGKILL of the OOM killer"""
+    PANIC = 1
+    """a panic, an abort or a dead thread"""
+    EXCEPTION = 2
+    """an exception in a protocol's code, which never sees the errors of its disk"""
+    BUS_ERROR = 3
+    """SIGBUS, which is also how a mapped file reports a disk error"""
+    SEGFAULT = 4
+    """SIGSEGV or SIGFPE"""
+
+
+_GRAVITY_OF_SIGNAL = {"SIGBUS": Gravity.BUS_ERROR, "SIGSEGV": Gravity.SEGFAULT, "SIGFPE": Gravity.SEGFAULT}
+
+
+class Excuse(Enum):
+    """Why a crash is no failure."""
+
+    STARTING = "starting"
+    DISK_OR_RESOURCE = "disk-or-resource"
+    SUPERVISED = "supervised"
+    PROMISED = "promised"
+
+
+def _signal(event: TraceEvent) -> str:
+    """Return the name of the fatal signal in an event; "" if it has none."""
+    if event.kind == INNER_CRASH:
+        return str(event.data.get("signal") or "")
+    status = event.data.get("exit_status", earlier.exit_status(event.data))
+    return CRASH_STATUSES.get(status, "") if isinstance(status, int) else ""
+
+
+def _gravity(event: TraceEvent) -> Gravity:
+    if signal := _signal(event):
+        return _GRAVITY_OF_SIGNAL.get(signal, Gravity.PANIC)
+    if event.data.get("cause") == "exception":
+        return Gravity.EXCEPTION
+    is_panic = event.kind == INNER_CRASH and not event.data.get("exits")
+    return Gravity.PANIC if is_panic else Gravity.EXIT
+
+
+class Crash(msgspec.Struct):
+    """The ``events`` of one crash, in order."""
+
+    events: list[TraceEvent]
+    is_survived: bool = False
+    """whether the node ran again afterwards"""
+
+    @property
+    def node(self) -> str:
+        return self.events[0].node
+
+    @property
+    def time(self) -> int:
+        return self.events[0].time
+
+    @property
+    def gravity(self) -> Gravity:
+        return max(map(_gravity, self.events))
+
+    @property
+    def signal(self) -> str:
+        """The gravest signal. The JVM, for example, logs a segmentation fault and then aborts."""
+        return _signal(max(self.events, key=lambda event: (bool(_signal(event)), _gravity(event))))
+
+    @property
+    def exit(self) -> TraceEvent | None:
+        """The event in which the node stopped by itself, if it did."""
+        return self.events[-1] if self.events[-1].kind == "panic" else None
+
+    @property
+    def has_stayed_down(self) -> bool:
+        return self.exit is not None and not self.is_survived
+
+    @property
+    def line(self) -> str:
+        """The panic, failed assertion or exception that the node logged, if any."""
+        return next((str(event.data["line"]) for event in self.events if event.data.get("line")), "")
+
+    @property
+    def why(self) -> str:
+        if self.exit is not None:
+            return str(self.exit.data.get("why", "no reason given"))
+        if self.events[-1].kind == "killed":
+            return f"ended by {self.signal} while it was being stopped: {self.line}".removesuffix(": ")
+        return self.line or f"a child process was ended by {self.signal}"
+
+    @property
+    def origin(self) -> str:
+        """Crashes of one origin are one anomaly: an exception's type and place, or else the node and signal."""
+        data = self.events[-1].data
+        if self.gravity is Gravity.EXCEPTION:
+            return f"{self.why.partition(':')[0]} {(data.get('traceback') or [])[-1:]}"
+        return f"{self.node} {self.gravity} {self.signal} {self.events[-1].kind}"
+
+
+class Crashes:
+    """Collects the crashes of a run. Raises ValueError for an invalid option."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self.all: list[Crash] = []
+        self.first_responses: dict[str, int] = {}
+        """node -> when it first served a request. The caller fills this in"""
+        self.has_certain_failure = False
+        """whether there is a crash that no fault can excuse"""
+        self._is_promised: bool = PANICS_BY_DESIGN.value_in(options)
+        self._aftermath_ns = int(AFTERMATH_S.value_in(options) * SECOND)
+        self._are_all_supervised = PANICS_MAX.value_in(options) == earlier.SUPERVISED
+        self._latest: dict[str, Crash] = {}
+        """node -> the crash that its next event may belong to"""
+        self._since_start: dict[str, list[Crash]] = {}
+
+    def observe(self, event: TraceEvent) -> None:
+        """Take an event of one of the ``KINDS``."""
+        latest = self._latest.pop(event.node, None)
+        if event.kind == "started":
+            for crash in self._since_start.pop(event.node, ()):
+                crash.is_survived = True
+        if not _shows_crash(event):
+            return
+        if latest is None or event.time - latest.time > SAME_CRASH_NS:
+            latest = Crash([])
+            self.all.append(latest)
+            self._since_start.setdefault(event.node, []).append(latest)
+        latest.events.append(event)
+        if event.kind == INNER_CRASH:
+            self._latest[event.node] = latest
+        gravity = _gravity(event)
+        if gravity is Gravity.SEGFAULT or (gravity is Gravity.EXCEPTION and not self._is_promised):
+            self.has_certain_failure = True
+
+    def excuse(self, crash: Crash, faults: Sequence[Fault]) -> Excuse | None:
+        """Return why a crash is no failure, or None if it is one. ``faults`` are those that were injected."""
+        gravity = crash.gravity
+        if gravity is Gravity.EXIT and self._was_starting(crash):
+            return Excuse.STARTING
+        if gravity not in (Gravity.EXCEPTION, Gravity.SEGFAULT) and disabling_faults(crash, faults):
+            return Excuse.DISK_OR_RESOURCE
+        is_near_fault = any(_covers(fault, crash.time, self._aftermath_ns) for fault in faults)
+        if gravity is Gravity.EXIT and is_near_fault and self._is_supervised(crash):
+            return Excuse.SUPERVISED
+        if gravity <= Gravity.EXCEPTION and self._is_promised:
+            return Excuse.PROMISED
+        return None
+
+    def _was_starting(self, crash: Crash) -> bool:
+        has_served = self.first_responses.get(crash.node, crash.time) < crash.time
+        return crash.time <= 0 or (crash.time < STARTING_NS and not has_served and self._is_supervised(crash))
+
+    def _is_supervised(self, crash: Crash) -> bool:
+        """A child's supervisor is its parent, and that of a node that tries to join the cluster is the harness."""
+        if crash.exit is None:
+            return True
+        data = crash.exit.data
+        return bool(data.get("supervised") or data.get("joining") or self._are_all_supervised)
+
+
+def _shows_crash(event: TraceEvent) -> bool:
+    if event.kind == "killed":
+        return bool(_signal(event))
+    if event.kind == "panic":
+        return not (event.data.get("job") or event.data.get("failed_start"))
+    return event.kind == INNER_CRASH
+
+
+def _covers(fault: Fault, time: int, aftermath_ns: int) -> bool:
+    return fault.since <= time and (fault.stop is None or time <= fault.stop.time + aftermath_ns)
+
+
+def disabling_faults(crash: Crash, faults: Sequence[Fault]) -> list[Fault]:
+    """Return the disk and resource faults of the node that may have caused a crash.
+
+    Damage that stayed on the disk can be found at any later time. So can what a protocol's host reports as the
+    failure of its disk or memory. A ``step`` fault only kills, so it excuses nothing.
+    """
+    is_of_host = "cause" in crash.events[-1].data
+    return [
+        fault
+        for fault in faults
+        if STABILITY in fault.takes and fault.family != "step" and crash.node in fault.targets
+        if fault.since <= crash.time
+        if _covers(fault, crash.time, REACTION_NS) or is_of_host or _has_left_damage(fault, crash.node)
+    ]
+
+
+def damage_of(fault: Fault, node: str) -> Mapping[str, Any]:
+    """Return what a fault recorded about a node whose data it damaged; {} if it did not."""
+    nodes = fault.evidence.get("nodes")
+    seen = nodes.get(node) if isinstance(nodes, dict) else None
+    return seen if isinstance(seen, dict) and seen.get("damaged") else {}
+
+
+def _has_left_damage(fault: Fault, node: str) -> bool:
+    """Damage is undone if the node is down at the end of the fault. A disk that was wiped holds none."""
+    return bool(damage_of(fault, node).get("up")) and fault.detail.get("shape") != "lost"
+
+
+def anomalies(crashes: Sequence[Crash]) -> Iterator[Anomaly]:
+    """Describe the crashes that are failures, with one anomaly for those of each origin."""
+    by_origin: dict[str, list[Crash]] = {}
+    for crash in sorted(crashes, key=lambda crash: crash.gravity is Gravity.EXIT):
+        by_origin.setdefault(crash.origin, []).append(crash)
+    for alike in list(by_origin.values())[:KEPT_MAX]:
+        yield _exception(alike) if alike[0].gravity is Gravity.EXCEPTION else _crash(alike)
+
+
+def _exception(alike: Sequence[Crash]) -> Anomaly:
+    first = alike[0]
+    frames = first.events[-1].data.get("traceback") or []
+    lines = [f"{f['file']}:{f['line']} in {f['function']}: {f['code']}".rstrip(": ") for f in frames]
+    where = (
+        f"in {frames[-1]['file']}:{frames[-1]['line']}"
+        if frames
+        else "while performing effects such as sends and disk writes"
+    )
+    again = f" The exception was raised {len(alike)} times in total." if len(alike) > 1 else ""
+    text = f"{first.node} crashed at {seconds(first.time)} with an exception {where}: {first.why}.{again}"
+    data = {"node": first.node, "exception": first.why, "count": len(alike), "traceback": lines}
+    return Anomaly("exception", [], [crash.events[-1].index for crash in alike[:SHOWN_MAX]], text, data)
+
+
+def _crash(alike: Sequence[Crash]) -> Anomaly:
+    first = alike[0]
+    is_exit = first.gravity is Gravity.EXIT
+    if first.events[-1].kind == INNER_CRASH:
+        what = f"a thread or child process of {first.node} crashed"
+    else:
+        what = f"{first.node} {'stopped by itself' if is_exit else 'crashed'}"
+    sequel = " and never came back" if first.has_stayed_down else ""
+    again = f" (the first of {len(alike)} times)" if len(alike) > 1 else ""
+    text = f"{what} at {seconds(first.time)}{again or sequel}: {first.why}"
+    known = {"signal": first.signal, "line": first.line, "assumption": _assumption(first)}
+    data = {"node": first.node, "exit": first.why, "count": len(alike)}
+    data |= {name: value for name, value in known.items() if value}
+    return Anomaly("panic" if is_exit else "crash", [], [first.events[-1].index], text, data)
+
+
+def _assumption(crash: Crash) -> str:
+    """Name the promise that would allow a crash, unless it is too grave or the node stayed down."""
+    if crash.gravity > Gravity.PANIC or crash.has_stayed_down or "cause" in crash.events[-1].data:
+        return ""
+    return (
+        "if the system panics or exits by design, state that with Promises(panics_by_design=True) or "
+        "--promise panics_by_design=true"
+    )
