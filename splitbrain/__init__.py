@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from harness.errors import HarnessError, UsageError
+    from harness.running.drivers.violation import Violation
     from harness.sim.stepper import Stepper
     from nodes.declarations import agreed, bounded, durable, never_decreases
     from nodes.description import Bug, Draws, Membership, Roles, System, WatchesHosts, builder, regressions
@@ -67,6 +68,7 @@ __all__ = [
     "Timer",
     "Trace",
     "UsageError",
+    "Violation",
     "WatchesHosts",
     "agreed",
     "bounded",
@@ -82,6 +84,7 @@ __all__ = [
 
 _SOURCES = {
     "harness.errors": "HarnessError UsageError",
+    "harness.running.drivers.violation": "Violation",
     "harness.sim.stepper": "Stepper",
     "nodes.declarations": "agreed bounded durable never_decreases",
     "nodes.description": "Bug Draws Membership Roles System WatchesHosts builder regressions",

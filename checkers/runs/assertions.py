@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from checkers.declarations import TEXTS, Anomalies, AnomalyType, Option
+from checkers.declarations import TEXTS, Anomalies, AnomalyType, Option, Severity
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import Stepwise
@@ -21,19 +21,26 @@ CHECK = "check"
 """the ``f`` of a conclusion"""
 SUFFIX, NAME_MAX = "-failed", 60
 ANY_FAILED = f"NAME{SUFFIX}"
+FINAL_SUFFIX = "-violated"
+"""A final failure has a type of its own, because no delay excuses it, unlike the same check's other failures."""
+PARTIAL_OUTAGE = "partial-outage"
 SLOW_S = 10.0
 SLOW_RECOVERY = "slow-recovery"
 """the ``reason`` of a valid result if the run waited at least ``SLOW_S`` for a driver or a check"""
 
 
 class Failure(msgspec.Struct, omit_defaults=True):
-    """A failed assertion. ``ops`` are the invocations of the calls that it is about."""
+    """A failed assertion. ``ops`` are the invocations of the calls that it is about.
+
+    ``is_final`` says that the function raised ``splitbrain.Violation``.
+    """
 
     message: str = ""
     where: str = ""
     source: str = ""
     values: dict[str, str] = {}
     ops: list[int] = []
+    is_final: bool = False
 
     @property
     def details(self) -> str:
@@ -46,21 +53,29 @@ class Conclusion(msgspec.Struct, omit_defaults=True):
     """What became of one function. ``why`` says how it failed, or why its outcome is unknown.
 
     ``waited_s`` is how long the run waited for it to pass. ``since_ns`` is when a lasting failure was first seen.
+    The outcome ``partial`` says that some calls of a driver still failed when ``allowance_ns`` had passed.
     """
 
     kind: Literal["driver", "always", "eventually"]
     name: str
-    outcome: Literal["passed", "failed", "unknown"]
+    outcome: Literal["passed", "failed", "partial", "unknown"]
     passes: int = 0
     why: str = ""
     failure: Failure | None = None
     waited_s: float = 0.0
     since_ns: int | None = None
+    allowance_ns: int = 0
+
+    @property
+    def is_final(self) -> bool:
+        return self.failure is not None and self.failure.is_final
 
 
-def anomaly_type(name: str) -> str:
+def anomaly_type(name: str, *, is_final: bool = False) -> str:
     """Return the type of a function's anomaly. It is safe in paths and source code, whatever the ``name``."""
-    return (re.sub(r"\W+", "-", name).strip("-")[:NAME_MAX] or "assertion") + SUFFIX
+    return (re.sub(r"\W+", "-", name).strip("-")[:NAME_MAX] or "assertion") + (
+        FINAL_SUFFIX if is_final else SUFFIX
+    )
 
 
 def failed(name: str, lead: str, failure: Failure, ops: Sequence[int] = (), **data: Any) -> Anomaly:
@@ -72,12 +87,28 @@ def failed(name: str, lead: str, failure: Failure, ops: Sequence[int] = (), **da
     summary = ": ".join(filter(None, (lead, failure.message or failure.source)))
     text = ". ".join(filter(None, (summary if failure.message else lead, failure.details)))
     return Anomaly(
-        anomaly_type(name),
+        anomaly_type(name, is_final=failure.is_final),
         list(ops),
         [],
         text,
         {"assertion": failure.details, "undated": True, **data},
         summary,
+    )
+
+
+def _partial_outage(found: Conclusion, op: Op) -> Anomaly:
+    failure = found.failure or Failure()
+    return Anomaly(
+        PARTIAL_OUTAGE,
+        [*failure.ops, op.index],
+        explanation=f"the driver {found.name} {found.why}; last error: {failure.message}",
+        data={
+            "requests": f"calls of {found.name}",
+            "error": failure.message,
+            "since_ns": found.since_ns,
+            "until_ns": op.time,
+            "allowance_ns": found.allowance_ns,
+        },
     )
 
 
@@ -95,7 +126,16 @@ class Assertions(Stepwise):
     summary = "Did the assertions in your drivers and checks hold?"
     guarantee = "The assertions in your drivers and checks hold."
     accepts = (Option("checks", TEXTS, "the checks that must conclude, as `KIND NAME`", (), hidden=True),)
-    anomalies = Anomalies(AnomalyType(ANY_FAILED, "an assertion in the function NAME failed"))
+    anomalies = Anomalies(
+        AnomalyType(ANY_FAILED, "an assertion in the function NAME failed"),
+        AnomalyType(f"NAME{FINAL_SUFFIX}", "the function NAME raised `Violation`"),
+        AnomalyType(
+            PARTIAL_OUTAGE,
+            "some calls of a driver kept failing after the last fault, although none had before the first",
+            Severity.LIVENESS,
+            title="partial outage",
+        ),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
@@ -124,6 +164,9 @@ class Assertions(Stepwise):
             if found.since_ns is not None:
                 times |= dict.fromkeys(("seen_ns", "since_ns", "until_ns"), found.since_ns)
             self._failed.append(failed(found.name, lead, failure, [*failure.ops, op.index], **times))
+            self._failed.sort(key=lambda anomaly: not anomaly.type.endswith(FINAL_SUFFIX))
+        elif found.outcome == "partial":
+            self._failed.append(_partial_outage(found, op))
 
     def violated(self) -> bool:
         return bool(self._failed)

@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from splitbrain import Group
+from splitbrain import Group, Violation
 from splitbrain.fleet import Fleet, Refused, Unknown
 
 PEER_PORT, CLIENT_PORT = 7400, 7401
@@ -122,7 +122,8 @@ def none_starts_after_it_is_done(stack: Any, _: Sequence[Any]) -> None:
     for start in events(stack, "worker", "agent"):
         if start["event"] == "start" and start["task"] in done:
             late_s = start["time"] - done[start["task"]]
-            assert late_s < 0, f"{start['task']} was started {late_s:.1f} s after it was done"
+            if late_s >= 0:
+                raise Violation(f"{start['task']} was started {late_s:.1f} s after it was done")
 
 
 def none_outlives_its_lease(stack: Any, _: Sequence[Any]) -> None:
@@ -165,7 +166,9 @@ def nothing_is_lost(stack: Any, calls: Sequence[Any]) -> None:
     done = Counter(change["name"] for change in task_changes(stack) if change["state"] == "done")
     for name, task in tasks.items():
         assert task["state"] == "done", f"{name} is {task['state']}"
-        assert done[name] == 1, f"the observer saw {name} done {done[name]} times"
+        if done[name] > 1:
+            raise Violation(f"the observer saw {name} done {done[name]} times")
+        assert done[name], f"the observer has not seen {name} done"
         assert (name, task["result"]) in results, f"no command of {name} returned {task['result']!r}"
     items = [call.n for call in calls if call.driver == "append" and call.result]
     for item in items + [event["item"] for event in seen if event["event"] == "listed"]:

@@ -15,6 +15,8 @@ from urllib.request import urlopen
 
 import psycopg
 
+from splitbrain import Violation
+
 APPS = ("east", "west")
 LIMITS = {"packer": 3, "printer": 1}  # the queue's global concurrency, and one deduplication ID
 
@@ -51,7 +53,8 @@ def report(stack: Any, n: int) -> str:
 
 def no_entry_twice(stack: Any, calls: list[Any]) -> None:
     twice = sql(stack, "SELECT n, entry FROM ledger GROUP BY n, entry HAVING count(*) > 1")
-    assert not twice, f"transactions committed twice: {twice}"
+    if twice:
+        raise Violation(f"transactions committed twice: {twice}")
 
 
 def no_workflow_fails(stack: Any, calls: list[Any]) -> None:

@@ -16,7 +16,9 @@ def charged_once(stack, calls):  # after the last fault, this must become true a
     rows = stack["db"].exec("psql", "-U", "postgres", "-Atc", "SELECT order_id FROM charges").split()
     for call in calls:
         charges = rows.count(str(call.n))
-        assert charges in ((1,) if call.ok else (0, 1)), f"order {call.n} was charged {charges} times"
+        if charges > 1:  # no waiting can undo this
+            raise splitbrain.Violation(f"order {call.n} was charged {charges} times")
+        assert charges or not call.ok, f"order {call.n} was not charged"
 
 
 drivers, eventually = [order], [charged_once]  # for `splitbrain hunt --checks test_shop.py`

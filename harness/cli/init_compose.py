@@ -55,6 +55,7 @@ def request(stack, n):
 def recovered(stack, calls):
     """After the last fault, this must become true and stay true. `call.ok` says whether call `call.n` returned."""
     # For example: rows = stack["db"].exec("psql", "-U", "postgres", "-Atc", "SELECT id FROM orders").split()
+    # Assert what may take time. For harm that cannot go away, raise splitbrain.Violation("paid twice").
     request(stack, len(calls))
 
 

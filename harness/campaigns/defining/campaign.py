@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, get_args
 import msgspec
 
 from checkers import registry as checkers
-from checkers.runs.assertions import ANY_FAILED, SUFFIX
+from checkers.runs.assertions import ANY_FAILED, FINAL_SUFFIX, SUFFIX
 from harness.campaigns.criteria.pass_criteria import LIMITS, Gate
 from harness.campaigns.defining.key_hints import check_keys
 from harness.campaigns.defining.matrix_labels import settings
@@ -442,7 +442,7 @@ def _check_signature(signature: str, location: str) -> None:
     with as_usage_error(LookupError, f"{location}: {signature!r}: "):
         anomaly_types = checkers.create(checker).anomalies
     # The anomaly of a failed assertion is named after the user's function, so only its suffix is known.
-    is_failed_assertion = ANY_FAILED in anomaly_types and anomaly.endswith(SUFFIX)
+    is_failed_assertion = ANY_FAILED in anomaly_types and anomaly.endswith((SUFFIX, FINAL_SUFFIX))
     if anomaly not in anomaly_types and not is_failed_assertion:
         hint = nearest(anomaly, anomaly_types)
         raise UsageError(f"{location}: checker {checker} has no anomaly type {anomaly!r}{hint}")

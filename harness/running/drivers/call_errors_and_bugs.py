@@ -29,6 +29,11 @@ class Attempt(NamedTuple):
     error: BaseException | None = None
     failure: Failure | None = None
 
+    @property
+    def is_final(self) -> bool:
+        """Whether the function raised ``Violation``."""
+        return self.failure is not None and self.failure.is_final
+
 
 async def attempt(name: str, function: Callable[..., Any], *arguments: object, limit_s: float) -> Attempt:
     """Call a function in a thread, and wait up to ``limit_s`` for it. Raises UserCodeError if it has a bug."""

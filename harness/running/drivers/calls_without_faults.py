@@ -2,41 +2,44 @@
 
 from __future__ import annotations
 
-from collections import deque
-from itertools import cycle
+from collections.abc import Iterator
+from itertools import cycle, islice
 
 from msgspec.structs import replace
 
 from checkers.liveness.outages import OVERDUE_MIN
-from checkers.runs.assertions import SLOW_S, Conclusion
+from checkers.runs.assertions import SLOW_S, Conclusion, Failure
 from harness.errors import UserCodeError
 from harness.planning.functions import name_of
+from harness.planning.plan import Plan
 from harness.planning.run_options import EVENTUALLY_S, INIT_TIMEOUT_S
 from harness.planning.spec import SECOND
-from harness.planning.subject import Subject
 from harness.planning.timeouts import allowance_s, final_reads_ns
 from harness.running.clients.client_threads import Interpreter
-from harness.running.drivers.call_errors_and_bugs import raised
+from harness.running.drivers.call_errors_and_bugs import described, raised
+from harness.running.drivers.recovery import Recovery, first_lasting_failure
 from harness.running.drivers.stack import Call
 from harness.running.drivers.user_functions import Functions
 from harness.running.faults.nemesis_driver import AwaitedCalls
 from harness.runtime import Runtime
 from workloads.generators import Gen, map_ops, one
-from workloads.port import FINAL_REQUESTS
 
 FIRST_CALLS_S = 30.0
 """how long a driver may fail before the first fault, unless the run states ``init_timeout_s``"""
 RETRY_S = 0.25
 """the pause after a call that failed"""
 GAP_S = 0.1
-"""the pause between two successful calls after the last fault"""
+"""the pause after a successful call, unless the run's rate is higher"""
+SERIES = 20
+SERIES_S = 5.0
+"""Before the first fault, each driver is called ``SERIES`` times, or for this many seconds if it is slow."""
 
 
 class DriverCalls:
     """The calls of a run's drivers outside its main phase."""
 
     def __init__(
-        self, subject: Subject, runtime: Runtime, functions: Functions, interpreter: Interpreter
+        self, subject: Plan, runtime: Runtime, functions: Functions, interpreter: Interpreter
     ) -> None:
         self.awaited = ""
         """what the calls are waiting for, for a display of progress"""
@@ -45,6 +48,10 @@ class DriverCalls:
         self._functions = functions
         self._interpreter = interpreter
         self._names = list(dict.fromkeys(map(name_of, subject.spec.drivers)))
+        self._stream = subject.streams.stream("driver-turns")
+        self._gap_s = min(GAP_S, 1 / subject.spec.rate)
+        self._series: dict[str, int] = {}
+        """driver -> how many times in a row it returned before the first fault, if it never failed then"""
 
     async def first(self) -> bool:
         """Call the drivers in turn until each has returned. Return False if one fails an assertion instead.
@@ -68,8 +75,30 @@ class DriverCalls:
                 )
             else:
                 await self._pause(RETRY_S)
+        if self._must_recover_fully:
+            await self._measure_series()
         self.awaited = ""
-        return True
+        return not self._functions.failed_drivers
+
+    @property
+    def _must_recover_fully(self) -> bool:
+        """Whether the run has faults, all of which heal, and the system promises to recover from them."""
+        faults = self._subject.schedule.faults
+        has_faults = bool(faults or self._subject.nemesis)
+        return has_faults and "progress" in self._subject.checkers and not any(f.permanent for f in faults)
+
+    async def _measure_series(self) -> None:
+        """Find out which drivers return every time, and note how often they did."""
+        end_s = self._now_s() + SERIES_S * len(self._names)
+        self._series = dict.fromkeys(self._names, 0)
+        for name in islice(self._turns(), SERIES * len(self._names)):
+            if not self._series or self._functions.failed_drivers or self._now_s() >= end_s:
+                break
+            if not (await self._call(name)).ok:
+                self._series.pop(name, None)
+            elif name in self._series:
+                self._series[name] += 1
+            await self._pause(self._gap_s)
 
     def continued(self, main: Gen) -> Gen:
         """Return the calls of ``main``, numbered from after those that were made so far."""
@@ -85,7 +114,7 @@ class DriverCalls:
         return AwaitedCalls(frozenset(self._names), int(limit_s * SECOND))
 
     async def final(self) -> float:
-        """Call each driver until it has returned a few times, or until enough calls are overdue to prove an outage.
+        """Call the drivers until each has recovered, or until enough calls are overdue to prove an outage.
 
         Return when the last call returned, or the start if none did.
         """
@@ -94,27 +123,58 @@ class DriverCalls:
             allowance_s(subject), final_reads_ns(subject) / SECOND, EVENTUALLY_S.of(subject.spec) or 0
         )
         start_s = returned_s = self._now_s()
-        owed = deque(self._names * FINAL_REQUESTS)
-        failing: set[str] = set()
-        due_s = None
-        overdue = 0
-        while owed and overdue < OVERDUE_MIN:
-            call = await self._call(owed.popleft())
+        recoveries = {name: Recovery(self._series.pop(name, 1), limit_s) for name in self._names}
+        turns = self._turns()
+        while not all(recovery.is_complete for recovery in recoveries.values()):
+            name = next(turns)
+            recovery = recoveries[name]
+            if recovery.is_complete and not any(other.needs_series for other in recoveries.values()):
+                continue  # Otherwise it is called on, because one driver may need the effects of another.
+            call = await self._call(name)
             if call.ok:
                 returned_s = self._now_s()
-                due_s = None
-                overdue = 0
-                if call.driver in failing:
-                    failing.remove(call.driver)
-                    self._note_recovery(call.driver, returned_s - start_s)
-            else:
-                owed.append(call.driver)
-                failing.add(call.driver)
-                due_s = due_s or self._now_s() + limit_s
-                overdue += call.start > due_s
-            await self._pause(GAP_S if call.ok else RETRY_S)
+            if not recovery.is_complete:
+                was_failing = recovery.is_failing
+                recovery.note(call)
+                if was_failing and not recovery.is_failing:
+                    self._note_recovery(name, returned_s - start_s)
+            if recovery.is_overdue:
+                self._note_partial_outage(name, recovery)
+                break
+            await self._pause(self._gap_s if call.ok else RETRY_S)
         self.awaited = ""
         return returned_s
+
+    def _turns(self) -> Iterator[str]:
+        """Yield the drivers in rounds. Their order varies, or each of two would get only odd or even numbers."""
+        while True:
+            yield from self._stream.shuffle(self._names)
+
+    def _note_partial_outage(self, driver: str, recovery: Recovery) -> None:
+        """Record that only some calls fail. If all do, the checker ``progress`` reports that."""
+        failed = [call for call in recovery.doubtful if call.error is not None]
+        if len(failed) == len(recovery.doubtful):
+            return
+        calls = [call for call in self._functions.calls if call.driver == driver]
+        first = first_lasting_failure(calls, recovery.series)
+        why = (
+            f"did not recover: {len(failed)} of its {len(recovery.doubtful)} calls failed within "
+            f"{self._now_s() - failed[0].start:.0f} s after the last fault, although it had returned "
+            f"{recovery.series} times in a row before the first"
+        )
+        last = failed[-1]
+        assert last.error is not None
+        self._functions.conclude(
+            Conclusion(
+                "driver",
+                driver,
+                "partial",
+                why=why,
+                failure=Failure(described(last.error), ops=[first.index, last.index]),
+                since_ns=int(first.start * SECOND),
+                allowance_ns=int(recovery.limit_s * SECOND),
+            )
+        )
 
     def _note_recovery(self, driver: str, waited_s: float) -> None:
         if waited_s >= SLOW_S:

@@ -106,10 +106,19 @@ class _Wait:
 class EventuallyCheck:
     """A check that must pass after the last fault, keep passing, and pass again after new calls.
 
-    ``conclusion`` says what has become of it so far.
+    ``conclusion`` says what has become of it so far. Once ``is_moot()``, the run has failed for good, and the check
+    is not repeated.
     """
 
-    def __init__(self, name: str, check: Check, now_s: Callable[[], float], limits: CheckTimes) -> None:
+    def __init__(
+        self,
+        name: str,
+        check: Check,
+        now_s: Callable[[], float],
+        limits: CheckTimes,
+        is_moot: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._is_moot = is_moot
         self.conclusion = Conclusion("eventually", name, "passed")
         self.is_failing = False
         """whether its latest attempt did not pass"""
@@ -148,6 +157,13 @@ class EventuallyCheck:
             last = await self._attempt(calls)
             if last.error is None:
                 break
+            if last.is_final:
+                self._conclude(last, "failed")
+                return
+            if self._is_moot():
+                self.conclusion.outcome = "unknown"
+                self.conclusion.why = "had not passed yet when another function found a violation"
+                return
             wait.failed(last, began_s)
             if last.failure is not None and not last.failure.ops and began_s >= wait.search_s:
                 wait.found(await first_affected(self._check, calls), self._now_s())
@@ -188,7 +204,7 @@ class EventuallyCheck:
             if last.failure is not None:
                 self._conclude(last, f"passed, but failed again {self._now_s() - passed_s:.1f} s later")
                 return
-            if last.error is None and elapsed_s >= limits.settling_s:
+            if self._is_moot() or (last.error is None and elapsed_s >= limits.settling_s):
                 return
             if elapsed_s >= limits.settling_s + (limits.deadline_s or limits.patience_s):
                 self._conclude(last, f"passed, but could not be completed again within {elapsed_s:.0f} s")

@@ -21,6 +21,7 @@ from typing import Any
 from checkers.runs.assertions import Failure
 from harness.errors import one_line
 from harness.running.drivers.stack import Call
+from harness.running.drivers.violation import Violation
 
 LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
 PLAIN = (int, float, str, bytes, list, tuple, set, frozenset, dict, range, type(None), Call)
@@ -44,10 +45,11 @@ def failure_of(error: BaseException) -> Failure | None:
         return None
     # pytest appends its own explanation to the message.
     message = recordable_text(re.split(r"(?m)^assert ", str(error))[0].strip())
+    failure = Failure(message, is_final=isinstance(error, Violation))
     if not frames:
-        return Failure(message)
+        return failure
     frame, line = (own or frames)[-1]
-    failure = Failure(message, f"{Path(frame.f_code.co_filename).name}:{line}")
+    failure.where = f"{Path(frame.f_code.co_filename).name}:{line}"
     statement, scope = _statement(frame, line), {**frame.f_globals, **frame.f_locals}
     if isinstance(statement, ast.Assert):
         failure.source = f"assert {ast.unparse(statement.test)}"

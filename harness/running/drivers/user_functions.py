@@ -62,6 +62,7 @@ class Functions:
         """a mailbox for each ``always`` check, which receives an item when the check has concluded"""
         self._eventually: list[EventuallyCheck] = []
         self._is_over = False
+        self._recorded_violation = False
 
     @property
     def calls(self) -> list[Call]:
@@ -97,7 +98,8 @@ class Functions:
         self._calls[op.index] = replace(
             begun, end=self._now_s(), ok=error is None, result=result, error=error
         )
-        if failure is not None and op.f not in self.failed_drivers:
+        is_first_violation = failure is not None and failure.is_final and not self._recorded_violation
+        if failure is not None and (op.f not in self.failed_drivers or is_first_violation):
             self.failed_drivers.add(op.f)
             failure.ops = [op.index]
             self.conclude(Conclusion("driver", op.f, "failed", why=f"failed for n = {n}", failure=failure))
@@ -126,7 +128,7 @@ class Functions:
         spec = self._spec
         limits = CheckTimes(EVENTUALLY_S.of(spec), check_patience_s(spec), SETTLING_S.of(spec), self._pause_s)
         checks = self._eventually = [
-            EventuallyCheck(name, partial(self._check, name, check), self._now_s, limits)
+            EventuallyCheck(name, partial(self._check, name, check), self._now_s, limits, self._has_violation)
             for name, check in functions_of(spec, "eventually").items()
         ]
         await self._side_by_side(check.settle(self.calls, since_s) for check in checks)
@@ -141,8 +143,13 @@ class Functions:
 
     def conclude(self, conclusion: Conclusion) -> None:
         """Record in the history what became of a function."""
+        self._recorded_violation |= conclusion.is_final
         value = msgspec.to_builtins(conclusion)
         self._history.record(Op(-1, self._cluster.now(), NEMESIS, "info", CHECK, value=value))
+
+    def _has_violation(self) -> bool:
+        """Return whether some function has raised ``Violation``."""
+        return self._recorded_violation or any(check.conclusion.is_final for check in self._eventually)
 
     def _spawned(self, work: Coroutine[Any, Any, None]) -> Any:
         """Start ``work``, and return a mailbox that receives an item when it has ended."""

@@ -178,6 +178,8 @@ def test_an_overloaded_machine_may_explain_a_late_check(kind: str, contention: f
         verdict="invalid", anomalies=["assertions:is_done-failed"], use=Use(9, 1, 1, 0.9, contention)
     )
     assert is_doubtful(failed, msgspec.convert({kind: ["checks.py:is_done"]}, RunSpec)) == doubtful
+    failed.anomalies.append("assertions:is_done-violated")
+    assert not is_doubtful(failed, msgspec.convert({kind: ["checks.py:is_done"]}, RunSpec))
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes
 
 CALLER = SimpleNamespace(answered_by=None)
+KILL = {"start_ms": 700, "stop_ms": 800, "family": "kill", "shape": "explicit", "target": ["worker"]}
 
 
 class Jumping(Nodes):
@@ -100,3 +101,53 @@ def test_final_calls_report_a_slow_recovery():
 def test_final_calls_end_when_three_are_overdue():
     _, calls, _ = called(lambda calls, _: calls.final(), {"eventually_s": 20}, drivers=[failing_until(10**6)])
     assert sum(call.start > 20 for call in calls) == 3
+
+
+def around_a_fault(*drivers, faults=(KILL,)):
+    """Make the first and the final calls. Each driver is a predicate of ``n`` and of whether the fault is over."""
+    is_after = False
+
+    def driver_of(number, works):
+        def driver(_stack, n):
+            if not works(n, is_after):
+                raise ConnectionError("502")
+
+        driver.__name__ = driver.__qualname__ = f"driver{number}"
+        return driver
+
+    async def both(calls, _functions):
+        nonlocal is_after
+        await calls.first()
+        is_after = True
+        await calls.final()
+
+    functions = [driver_of(*numbered) for numbered in enumerate(drivers)]
+    return called(both, {"eventually_s": 15}, drivers=functions, faults=list(faults))[2]
+
+
+def always_works(_n, _is_after):
+    return True
+
+
+@pytest.mark.parametrize("others", [(), (always_works,)])
+@pytest.mark.parametrize(("shards", "lost"), [(2, 0), (2, 1), (5, 3)])
+def test_a_driver_must_recover_on_every_shard(shards, lost, others):
+    result = around_a_fault(lambda n, is_after: not is_after or n % shards != lost, *others)
+    [anomaly] = result.anomalies
+    assert anomaly.type == "partial-outage"
+    assert "driver0" in anomaly.facts.requests
+    assert "502" in anomaly.explanation
+
+
+@pytest.mark.parametrize(
+    "works",
+    [always_works, lambda n, is_after: not is_after or n % 2 or n > 60, lambda n, _: n % 4],
+    ids=["at once", "within the allowance", "also failed before the fault"],
+)
+def test_a_driver_that_works_as_well_as_before_has_recovered(works):
+    assert around_a_fault(works).verdict == "valid"
+
+
+def test_a_permanent_fault_may_take_a_shard_away():
+    permanent = {**KILL, "permanent": True}
+    assert around_a_fault(lambda n, is_after: not is_after or n % 2, faults=[permanent]).verdict == "valid"

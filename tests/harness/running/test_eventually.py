@@ -11,6 +11,7 @@ from checkers.runs.assertions import CHECK, SLOW_RECOVERY, Assertions, Failure
 from harness.running.drivers.call_errors_and_bugs import Attempt
 from harness.running.drivers.eventually import PATIENCES_MAX, CheckTimes, EventuallyCheck, first_affected
 from harness.running.drivers.stack import Call
+from splitbrain import Violation
 
 PATIENCE_S = 120
 START_S = 50
@@ -121,3 +122,14 @@ def test_only_a_call_whose_success_makes_the_check_fail_is_blamed(fails, blamed)
 
     found = asyncio.run(first_affected(check, CALLS))
     assert (found and found.n) == blamed
+
+
+def test_a_violation_is_not_waited_for():
+    attempts = [attempt_of("not paid"), Attempt(error=Violation(), failure=Failure("twice", is_final=True))]
+
+    async def check(_calls):
+        return attempts.pop(0)
+
+    watch = EventuallyCheck("paid", check, lambda: 0, CheckTimes(None, PATIENCE_S, settling_s=3, pause_s=0))
+    asyncio.run(watch.settle(CALLS, 0))
+    assert (watch.conclusion.outcome, watch.conclusion.failure.message) == ("failed", "twice")

@@ -59,6 +59,20 @@ def scripted(*outcomes):
     return check
 
 
+def paid_twice(_stack, _calls):
+    raise splitbrain.Violation("payout 8 was paid twice")
+
+
+@pytest.mark.parametrize("kind", ["drivers", "always", "eventually"])
+def test_a_violation_in_any_function_ends_the_wait_for_all_checks(kind):
+    functions = {"eventually": [scripted(False)]}
+    functions.setdefault(kind, []).append(paid_twice)
+    result, _ = played(kind == "drivers", {"eventually_s": 600, "settling_s": 0.04}, **functions)
+    [anomaly] = result.anomalies
+    assert anomaly.type == "paid_twice-violated"
+    assert "payout 8" in anomaly.summary
+
+
 @pytest.mark.parametrize(
     ("kind", "outcomes", "verdict"),
     [

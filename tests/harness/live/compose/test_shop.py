@@ -31,7 +31,7 @@ def test_lost_replies_charge_twice_until_the_shop_is_fixed(
     outcome = splitbrain.run(
         SHOP / "compose.yaml", checks=SHOP / "test_shop.py", nemesis=faults, store=tmp_path
     )
-    assert outcome.signs == ([] if fixed else ["assertions:charged_once-failed"])
+    assert outcome.signs == ([] if fixed else ["assertions:charged_once-violated"])
     assert outcome.verdict == "valid" if fixed else "charged 0" not in outcome.diagnosis
 
 
