@@ -88,7 +88,7 @@ def eased(form: dict[str, Any]) -> dict[str, Any]:
     kind = form.get("type")
     if isinstance(kind, str):
         form["type"] = kind.strip().lower()
-    for name in ("index", "time", "process"):
+    for name in ("index", "time", "process", "node"):
         number = form.get(name)
         if isinstance(number, float) and number.is_integer():
             form[name] = int(number)

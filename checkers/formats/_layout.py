@@ -25,6 +25,7 @@ Named = Mapping[str, str | None]
 DISTINCT_MAX = 200
 """how many distinct values of a field are examined"""
 DEPTH_MAX = 3
+IDENTIFYING = frozenset({"process", "id", "index", "f", "type", "key", "key-part", "node", "error"})
 
 
 def flattened(records: Sequence[Record], named: Named) -> list[Record]:
@@ -94,7 +95,7 @@ def guessed(records: Sequence[Record], named: Named) -> dict[str, str | None]:
         for name, value in record.items():
             seen = values.setdefault(name, {})
             if value is not None and len(seen) < DISTINCT_MAX:
-                seen.setdefault(repr(value), value)
+                seen.setdefault(repr(value), as_integer(value))
     roles = {name: role for name, role in named.items() if name in values}
     guesses = {name: _role(name, [*seen.values()]) for name, seen in values.items() if name not in named}
     if "call" in guesses.values() and "return" not in {*guesses.values(), *roles.values()}:
@@ -110,6 +111,23 @@ def guessed(records: Sequence[Record], named: Named) -> dict[str, str | None]:
             roles[name] = role
     _settle_expected(records, roles, named)
     return {name: roles[name] for name in values if name in roles}
+
+
+def as_integer(value: Any) -> Any:
+    """Return a whole float as an integer, and any other value as it is."""
+    return int(value) if type(value) is float and value.is_integer() else value
+
+
+def normalize_ids(records: Sequence[Record], roles: Named) -> None:
+    """Rewrite the fields that identify something, so that ``0.0``, as pandas writes it, is the same as ``0``.
+
+    A process that is neither an integer nor a name, such as ``1.5`` or ``["host", 80]``, is named by its text.
+    """
+    for name, role in roles.items():
+        for record in records if role in IDENTIFYING else ():
+            if isinstance(record.get(name), float | list):
+                value = as_integer(record[name])
+                record[name] = str(value) if role == "process" and type(value) is not int else value
 
 
 def _has_functions(values: Mapping[str, Any]) -> bool:
@@ -140,7 +158,9 @@ def _role(name: str, values: Sequence[Any]) -> str | None:
         return None
     if role in ("call", "time") and name not in FIELDS:
         return None
-    if role in ("process", "id") and not all(isinstance(value, str | int) for value in values):
+    if role == "process" and any(isinstance(value, dict) for value in values):
+        return None
+    if role == "id" and not all(isinstance(value, str | int | float) for value in values):
         return None
     return role if role != "found" or booleans else None
 

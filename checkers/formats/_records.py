@@ -61,7 +61,9 @@ def read(path: Path, lines: Iterable[tuple[int, Any]], fields: Fields) -> Histor
     for name, record in product(joined, records):
         if isinstance(record.get(name), str):
             record["key"], record[name], *_ = *SEPARATOR.split(record[name], 1), None
-    reader = _Reader(path, fields, _layout.guessed(records, {**fields.named, **joined}))
+    roles = _layout.guessed(records, {**fields.named, **joined})
+    _layout.normalize_ids(records, roles)
+    reader = _Reader(path, fields, roles)
     return reader.history([(line, record) for (line, _), record in zip(numbered, records, strict=True)])
 
 

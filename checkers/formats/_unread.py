@@ -133,7 +133,9 @@ def _roles(fields: Fields, name: str, sample: list[Record], functions: int) -> l
     requests = [record for record in sample if _type(record) == "invoke"]
     swaps = [record for record in requests if usual(str(record.get("f"))) == "cas"]
     results = [record for record in sample if _is_result(record)]
-    is_plain = all(type(value) in (int, str) for value in values)
+    is_plain = all(
+        type(value) in (int, str) or (type(value) is float and value.is_integer()) for value in values
+    )
     is_common = len({str(record.get("f")) for record in sample}) == functions or not fields.is_translated
     is_flag = spelled(name) in FLAGS or all(usual(str(record.get("f"))) == "cas" for record in sample)
     is_for_swaps = not any(record[name] for record in requests if usual(str(record.get("f"))) != "cas")
