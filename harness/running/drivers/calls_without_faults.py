@@ -17,7 +17,7 @@ from harness.planning.spec import SECOND
 from harness.planning.timeouts import allowance_s, final_reads_ns
 from harness.running.clients.client_threads import Interpreter
 from harness.running.drivers.call_errors_and_bugs import described, raised
-from harness.running.drivers.recovery import Recovery, first_lasting_failure
+from harness.running.drivers.recovery import DriverRecovery, first_lasting_failure
 from harness.running.drivers.stack import Call
 from harness.running.drivers.user_functions import Functions
 from harness.running.faults.nemesis_driver import AwaitedCalls
@@ -123,7 +123,7 @@ class DriverCalls:
             allowance_s(subject), final_reads_ns(subject) / SECOND, EVENTUALLY_S.of(subject.spec) or 0
         )
         start_s = returned_s = self._now_s()
-        recoveries = {name: Recovery(self._series.pop(name, 1), limit_s) for name in self._names}
+        recoveries = {name: DriverRecovery(self._series.pop(name, 1), limit_s) for name in self._names}
         turns = self._turns()
         while not all(recovery.is_complete for recovery in recoveries.values()):
             name = next(turns)
@@ -150,7 +150,7 @@ class DriverCalls:
         while True:
             yield from self._stream.shuffle(self._names)
 
-    def _note_partial_outage(self, driver: str, recovery: Recovery) -> None:
+    def _note_partial_outage(self, driver: str, recovery: DriverRecovery) -> None:
         """Record that only some calls fail. If all do, the checker ``progress`` reports that."""
         failed = [call for call in recovery.doubtful if call.error is not None]
         if len(failed) == len(recovery.doubtful):

@@ -8,7 +8,7 @@ from harness.running.drivers.stack import Call
 RETURNS_MIN = 3
 
 
-class Recovery:
+class DriverRecovery:
     """One driver, which must return ``RETURNS_MIN`` times, and ``series`` times in a row.
 
     After a call has failed, the driver has ``limit_s`` to begin that series.
