@@ -14,7 +14,7 @@ from __future__ import annotations
 import shutil
 from collections import deque
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Protocol
@@ -60,7 +60,7 @@ from harness.campaigns.failures.known_failures import (
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results import campaign_limitations
+from harness.campaigns.results import campaign_limitations, journal_lock
 from harness.campaigns.results.journal import (
     JOURNAL_FILE,
     TREND_FILE,
@@ -73,7 +73,7 @@ from harness.campaigns.results.journal import (
 from harness.campaigns.results.journal_entry import Entry, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.tested_code import CodeRecord
-from harness.errors import HarnessError
+from harness.errors import HarnessError, UsageError
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
@@ -157,6 +157,7 @@ class CampaignRunner:
         self.started = ""
         self.resumed = False
         self._tested_code = CodeRecord(self.folder)
+        self._locked = ExitStack()
 
         self.state: State
         """This is what was last written to ``campaign.json``."""
@@ -185,7 +186,8 @@ class CampaignRunner:
     def open(self, *, resume: bool) -> bool:
         """Create the campaign's directory or, with ``resume``, reopen the newest unfinished one of this plan.
 
-        Return whether one was reopened. Raises UsageError if the code that its runs tested has changed.
+        Return whether one was reopened. Raises UsageError if it is still running, or if the code that its runs
+        tested has changed. The directory stays locked until ``run`` ends.
         """
         if resume:
             self._reopen_unfinished()
@@ -195,19 +197,30 @@ class CampaignRunner:
 
     def _create_directory(self) -> None:
         self.folder = self.store.new(self.campaign.name, self._seeds()[0])
+        self._lock(self.folder)
         self._tested_code = CodeRecord(self.folder)
         self.started = utc_now()
         append_line(self.folder / JOURNAL_FILE, Header(self.campaign.name, self.digest, self.started))
 
     def _reopen_unfinished(self) -> None:
         for directory in self.store.campaigns(self.campaign.name):
-            header, entries = read_journal(directory)
-            state = read_state(directory)
-            if header is None or state is None:
+            header, _ = read_journal(directory)
+            if header is None or header.digest != self.digest or _is_finished(directory):
                 continue
-            if header.digest == self.digest and state.state == "running":
-                self._reopen(directory, header, entries)
+            with self._locked:
+                self._lock(directory)
+                if read_state(directory) is None or _is_finished(directory):  # It may have ended just now.
+                    continue
+                self._reopen(directory, header, read_journal(directory)[1])
+                self._locked = self._locked.pop_all()
                 return
+
+    def _lock(self, directory: Path) -> None:
+        if (lock := journal_lock.lock(directory)) is None:
+            raise UsageError(
+                f"--resume: the campaign in {directory} is still running; wait for it, or stop it"
+            )
+        self._locked.enter_context(lock)
 
     def _reopen(self, directory: Path, header: Header, entries: Sequence[Entry]) -> None:
         """Continue the journal in ``directory``, and take its finished runs out of the queues."""
@@ -231,6 +244,10 @@ class CampaignRunner:
         ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Runs on real clusters follow,
         as many at once as ``clusters`` allows.
         """
+        with self._locked:
+            return self._run(jobs)
+
+    def _run(self, jobs: int | WorkerPool) -> Judgement:
         self._work.start(self.folder)
         self._write_results("running")
         done = list(self.entries.values())
@@ -667,6 +684,11 @@ Conductor = CampaignRunner  # Earlier releases had this name.
 def read_state(folder: Path) -> State | None:
     """Read ``campaign.json``. Return None if it is missing or cannot be parsed."""
     return read_json(folder / CAMPAIGN_FILE, State)
+
+
+def _is_finished(directory: Path) -> bool:
+    state = read_state(directory)
+    return state is not None and state.state == "finished"
 
 
 def _omits_groups(campaign: Campaign, planned: Sequence[Planned]) -> bool:

@@ -221,6 +221,24 @@ def interrupted_at(number: int) -> object:
     return judge
 
 
+def test_a_running_campaign_is_not_resumed(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts: list[tuple[int, str]] = []
+
+    def resume_meanwhile(_: RunSpec) -> Verdict:
+        if not attempts:
+            attempts.append((0, ""))
+            attempts.append(run(call, CAMPAIGN, "--resume"))
+        return "valid"
+
+    install(monkeypatch, resume_meanwhile)
+    assert run(call)[0] == 0
+    code, out = attempts[1]
+    assert code == 254
+    assert mentions(out, "--resume", "still running")
+    numbers = [entry.number for entry in read_journal(newest())[1]]
+    assert len(numbers) == len(set(numbers))
+
+
 def test_an_interrupted_campaign_goes_on(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     install(monkeypatch, interrupted_at(5))
     code, out = run(call)
