@@ -18,8 +18,12 @@ import signal
 import subprocess
 import sys
 import zlib
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+
+TYPE_CHECKING = False  # this script starts with every run, so it avoids importing ``typing``
+if TYPE_CHECKING:
+    from typing import Any
 
 STATE, PARENT, GROUP, START_TIME = 0, 1, 2, 19
 """fields of /proc/PID/stat, counted from 0 after the name"""
@@ -162,6 +166,26 @@ class Reaper:
     def _send(self, line: str) -> None:
         assert self._process.stdin is not None
         os.write(self._process.stdin.fileno(), line.encode())
+
+
+@contextmanager
+def watched(command: list[str], **options: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a command such as a build. Its processes are killed if the block raises, or if this process dies."""
+    with closing(Reaper()) as reaper:
+        when_watched = ["/bin/sh", "-c", 'read -r _ && exec "$@" </dev/null', "sh", *command]
+        process = subprocess.Popen(when_watched, stdin=subprocess.PIPE, bufsize=0, process_group=0, **options)
+        assert process.stdin is not None
+        try:
+            with process.stdin:
+                reaper.watch(process.pid)
+                process.stdin.write(b"\n")
+            process.stdin = None
+            yield process
+        except BaseException:
+            kill_group(process.pid)
+            process.wait()
+            raise
+        reaper.forget(process.pid)
 
 
 def main() -> None:

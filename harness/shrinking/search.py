@@ -8,6 +8,7 @@ If more than two faults remain, the search also tries short runs with other seed
 from __future__ import annotations
 
 import math
+import os
 import shutil
 import time
 from collections import deque
@@ -15,8 +16,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
-from multiprocessing import get_context
+from multiprocessing import get_context, parent_process
 from pathlib import Path
+from threading import Thread
 from typing import Any, Self
 
 import msgspec
@@ -145,7 +147,7 @@ class Search:
         self._tries = tries
         self._ends = ends
         self._outcomes: dict[bytes, Shown] = {}
-        self._pool = ProcessPoolExecutor(jobs, get_context("spawn"), start_worker) if jobs > 1 else None
+        self._pool = ProcessPoolExecutor(jobs, get_context("spawn"), _start_worker) if jobs > 1 else None
 
     def __enter__(self) -> Self:
         return self
@@ -189,6 +191,18 @@ class Search:
             if self._outcomes[key]:
                 return spec
         return None
+
+
+def _start_worker() -> None:
+    start_worker()
+    Thread(target=_exit_with_parent, daemon=True).start()
+
+
+def _exit_with_parent() -> None:
+    """End a worker when the command is killed. Otherwise it would wait for its next run for ever."""
+    if parent := parent_process():
+        parent.join()
+        os._exit(1)
 
 
 def shrink(

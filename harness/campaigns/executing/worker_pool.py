@@ -2,13 +2,14 @@
 
 Workers are spawned, or forked from a server that has already imported the harness (harness/live/forking.py). Either
 way no thread state leaks from the parent. They ignore Ctrl-C, which the parent handles, and exit when their pipe to
-the parent closes.
+the parent closes, even in the middle of a run.
 """
 
 from __future__ import annotations
 
 import gc
 import os
+import select
 import signal
 import socket
 import subprocess
@@ -17,7 +18,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from multiprocessing.connection import Connection
-from threading import Event, Lock
+from threading import Event, Lock, Thread
 from typing import Any, Self, TypeVar
 
 from harness.campaigns.executing.jobs import Batch, DiedError, Job, attempt
@@ -213,7 +214,7 @@ def _attempt_in_worker(job: Job | Batch) -> Any:
 
 @contextmanager
 def cleaning_up(job: Job | Batch) -> Iterator[None]:
-    """In a worker, close a job's real cluster before the process ends on SIGTERM or on the death of its parent."""
+    """In a worker, close a job's real cluster before the process ends on SIGTERM."""
     if job.spec.simulated:
         yield
         return
@@ -222,10 +223,9 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
     with suppress(PermissionError, AttributeError):  # It has a session already, or this is Windows.
         os.setsid()
     terminated = Event()
-    parent_pid = os.getppid()
     previous_handler = signal.signal(signal.SIGTERM, lambda *_: terminated.set())
     try:
-        with cut_off_when(lambda: terminated.is_set() or os.getppid() != parent_pid):
+        with cut_off_when(terminated.is_set):
             yield
     finally:
         signal.signal(signal.SIGTERM, previous_handler)
@@ -234,11 +234,26 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
 def serve_calls(pipe: Connection) -> None:
     """Call the functions that arrive on the pipe and send back results, until it closes or idles for ``IDLE_S``."""
     signal.signal(signal.SIGINT, lambda *_: None)  # Unlike SIG_IGN, a handler is not inherited by nodes.
+    busy = Event()
+    if hasattr(select, "poll"):  # Windows lacks it.
+        Thread(target=_terminate_if_abandoned, args=(pipe.fileno(), busy), daemon=True).start()
     # The server from which the runs' LazyFS file systems are forked lasts as long as the worker.
     with lazyfs.SERVER, suppress(EOFError, OSError):
         while pipe.poll(IDLE_S):
             function, argument = pipe.recv()
-            pipe.send(function(argument))
+            busy.set()
+            result = function(argument)
+            busy.clear()
+            pipe.send(result)
+
+
+def _terminate_if_abandoned(pipe: int, busy: Event) -> None:
+    """Send SIGTERM to this worker if it is busy after its parent has closed the pipe, which means that it died."""
+    closing = select.poll()
+    closing.register(pipe, select.POLLHUP)
+    closing.poll()
+    busy.wait()
+    os.kill(os.getpid(), signal.SIGTERM)
 
 
 def main(arguments: list[str]) -> None:
