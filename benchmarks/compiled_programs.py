@@ -12,8 +12,8 @@ from benchmarks.earlier import ROOT
 from harness.gating.real.changed_lines.breakpoints import LineBreakpoints
 from harness.gating.real.changed_lines.source_lines import changed_lines, language_of
 from harness.gating.versions.builds import Build
+from harness.planning.cache import cache_directory
 from harness.planning.spec import RunSpec
-from harness.planning.versions import cache_directory
 from harness.sim.probes import Statement
 
 CHANGED_LINES = 30

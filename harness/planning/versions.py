@@ -22,6 +22,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
+from harness.planning.cache import cache_directory, make_room, use
 from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.systems.compose.project import is_compose
 from nodes.system_file import system_in
@@ -133,11 +134,6 @@ def resolved(repository: Path, version: str) -> str:
     return str(Path(version).resolve())
 
 
-def cache_directory() -> Path:
-    """Return the directory that keeps exported commits and builds."""
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser()).resolve() / "splitbrain"
-
-
 def tree_of(repository: Path, version: str) -> Path:
     """Return a directory with the files of a version. A commit is exported on first use. Raises UsageError."""
     version = resolved(repository, version)
@@ -147,8 +143,10 @@ def tree_of(repository: Path, version: str) -> Path:
     if submodules := sorted(checked_out_submodules(repository)):  # an export has only these
         name += f"-{zlib.crc32(ascii(submodules).encode()):08x}"
     tree = cache_directory() / "versions" / name
+    use(tree)
     try:
         if not tree.is_dir():
+            make_room(tree)
             _export(repository, commit_of(repository, version), tree)
     except OSError as e:
         raise UsageError(

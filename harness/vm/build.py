@@ -13,7 +13,8 @@ from functools import cache
 from pathlib import Path
 
 from harness.errors import UsageError, one_line
-from harness.planning.versions import cache_directory
+from harness.live.reaper import watched
+from harness.planning.cache import cache_directory
 from harness.running.recording.resource_use import cores
 from harness.vm import source
 from splitbrain_io.platforms import is_linux
@@ -98,8 +99,9 @@ def _compile(tree: Path) -> None:
 def _make(tree: Path, *arguments: str) -> None:
     variables = {"PATH": os.environ.get("PATH", os.defpath), **STAMPS}
     command = ["make", "--silent", "ARCH=um", *arguments]
-    done = subprocess.run(command, cwd=tree, env=variables, capture_output=True, check=False)
-    if done.returncode:
-        lines = done.stderr.decode(errors="replace").splitlines() or ["no message"]
+    with watched(command, cwd=tree, env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as make:
+        _, errors = make.communicate()
+    if make.returncode:
+        lines = errors.decode(errors="replace").splitlines() or ["no message"]
         reason = next((line for line in lines if "error" in line), lines[-1])
         raise UsageError(f"the kernel's build failed: {one_line(reason)}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from threading import Lock, RLock, Thread
@@ -34,6 +34,7 @@ from harness.campaigns.defining.campaign import CLUSTERS_MAX
 from harness.campaigns.executing.jobs import TRIES, Batch, DiedError, Job, with_report
 from harness.campaigns.executing.worker_pool import LocalPool, warm_server
 from harness.errors import UsageError, one_line
+from harness.planning import cache
 from harness.planning.spec import RunSpec
 
 NOTICE_S = 5.0
@@ -63,6 +64,8 @@ class _TaskRequest(NamedTuple):
 _copies: dict[str, Copy] = {}
 _pools: dict[str, dict[str, LocalPool]] = {}
 """the name of a submitter's pool -> the processes of each lane"""
+_held: dict[str, list[ExitStack]] = {}
+"""the name of a copy -> its holds on the cache, which outlast idle processes"""
 _changing = Lock()
 _server = warm_server()
 
@@ -84,6 +87,8 @@ async def _close(pool: str) -> None:
         processes.interrupt()
     for processes in lanes.values():
         await asyncio.to_thread(processes.__exit__)
+    for holding in _held.pop(pool, ()):
+        holding.close()
 
 
 async def _make_copy(name: str, wanted: str, make: Callable[[], Copy]) -> str:
@@ -94,6 +99,7 @@ async def _make_copy(name: str, wanted: str, make: Callable[[], Copy]) -> str:
     if isinstance(made, str):
         return made
     _copies[name] = made
+    _held[name] = [cache.hold(Path(place)) for place in made.moves.places.values()]
     return ""
 
 

@@ -11,9 +11,7 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
@@ -24,8 +22,10 @@ from typing import Any, NamedTuple
 from harness.errors import UsageError, one_line
 from harness.live.containers import engine
 from harness.live.containers.base import image_id
+from harness.live.reaper import watched
 from harness.live.third_party.versions import BUILD_FILE
-from harness.planning.versions import cache_directory, without_repository
+from harness.planning import cache
+from harness.planning.versions import without_repository
 from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux
 
@@ -33,6 +33,8 @@ IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """tells the build command how to tag an image"""
 NO_BUILD = "true"
 """the build command of a system whose nodes compile their sources themselves, or do not use them"""
+HAS_IMAGE = ".image"
+"""the suffix of a file beside each build that tags an image"""
 RECORD_FORMAT = 2
 LOG_LINES = 30
 NEWER_S = 0.01
@@ -97,10 +99,13 @@ class Builder:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
             recipe = (RECORD_FORMAT, self.root, self.command, self._variables(), self.makes_image, inside)
             inputs = ascii((recipe, digests, sorted(edited.items())))
-            tree = cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
+            tree = cache.cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
             with locked(tree):
                 if not (tree / BUILD_FILE).is_file() or (self.makes_image and not _image_id(tree)):
+                    cache.make_room(tree, _remove_image)
+                    if self.makes_image:
+                        tree.with_suffix(HAS_IMAGE).touch()
                     _copy(sources, edited, tree, self.changed)
                     record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
@@ -140,19 +145,14 @@ class Builder:
         log = tree.with_suffix(".log")
         variables = without_repository(os.environ)
         variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
-        with log.open("wb") as output:
-            shell = subprocess.Popen(  # noqa: S602 (the user's own command)
-                command,
-                shell=True,
-                cwd=tree / inside,
-                env=variables,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                process_group=0,
-            )
+        shell_command = ["/bin/sh", "-c", command]
         try:
-            with _killed_on_error(shell):
+            with (
+                log.open("wb") as output,
+                watched(
+                    shell_command, cwd=tree / inside, env=variables, stdout=output, stderr=output
+                ) as shell,
+            ):
                 problem = f"exit status {shell.returncode}" if shell.wait(BUILD_S) else ""
         except subprocess.TimeoutExpired:
             problem = f"no result within {BUILD_S / 60:g} minutes"
@@ -173,24 +173,6 @@ class Order(NamedTuple):
 
     def execute(self) -> Build:
         return self.builder.build(self.name, self.sources, self.edited)
-
-
-@contextmanager
-def _killed_on_error(shell: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Kill a build's processes if the block raises an exception, or if the gate is terminated meanwhile."""
-    # The command line has handlers already, but a Dask worker has none.
-    endings = [one for one in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(one) == signal.SIG_DFL]
-    handlers = [signal.signal(ending, lambda number, _: sys.exit(128 + number)) for ending in endings]
-    try:
-        yield
-    except BaseException:
-        with suppress(ProcessLookupError):
-            os.killpg(shell.pid, signal.SIGKILL)
-        shell.wait()
-        raise
-    finally:
-        for ending, handler in zip(endings, handlers, strict=True):
-            signal.signal(ending, handler)
 
 
 def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Collection[str]) -> None:
@@ -214,10 +196,11 @@ def _was_read(file: Path) -> bool:
 
 @contextmanager
 def locked(tree: Path) -> Iterator[None]:
-    """Keep another gate from making the same build meanwhile."""
+    """Keep another gate from making the same build meanwhile, and from removing it until this process ends."""
     require_linux("gate: building a version")
     import fcntl  # noqa: PLC0415 (Windows lacks it)
 
+    cache.use(tree)
     tree.parent.mkdir(parents=True, exist_ok=True)
     with tree.with_suffix(".lock").open("wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -226,6 +209,13 @@ def locked(tree: Path) -> Iterator[None]:
 
 def _tag(tree: Path) -> str:
     return f"splitbrain-gate:{tree.name}"
+
+
+def _remove_image(tree: Path) -> None:
+    """Remove the tag of a build that leaves the cache, unless the engine is away or a container has the image."""
+    if tree.with_suffix(HAS_IMAGE).exists():
+        with suppress(UsageError), engine.reported(), closing(engine.Engine()) as host:
+            host.client.images.remove(_tag(tree))
 
 
 def _image_id(tree: Path) -> str:

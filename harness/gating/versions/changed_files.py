@@ -13,6 +13,7 @@ from harness.gating.versions import acceptance
 from harness.gating.versions.builds import digest, files_below
 from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.planning import compose_upgrades, versions
+from harness.planning.cache import cache_directory
 from splitbrain_io.stored_files import is_stored
 
 IGNORED_FILE = "splitbrain-ignored.txt"
@@ -32,7 +33,7 @@ class ChangedFiles:
     def __init__(self, change: Change, outputs: Collection[Path]) -> None:
         self.root = change.root
         self._outputs = outputs
-        self._cache = versions.cache_directory()
+        self._cache = cache_directory()
         self.old = files_below(change.tree)
         self.new = _working_files(change.root, self.is_output)
         # A sparse checkout lacks these only on the disk.

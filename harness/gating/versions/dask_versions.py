@@ -21,7 +21,7 @@ from harness.gating.versions.builds import Build, Order, files_below, locked
 from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.third_party.versions import Version
-from harness.planning import versions
+from harness.planning import cache, versions
 from splitbrain_io.console import detail
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
@@ -107,13 +107,11 @@ def _unpack(shipment: _Shipment) -> Copy:
     """On a worker, write the versions into its cache and build them, unless they are there. Raises UsageError."""
     places = dict(zip(shipment.installation, _installation(), strict=True))
     for commit, (directory, files) in shipment.commits.items():
-        places[directory] = _written(versions.cache_directory() / "versions" / commit, files)
+        places[directory] = _written(cache.cache_directory() / "versions" / commit, files)
     if shipment.working is not None:
         inner = [os.path.relpath(one, shipment.root) for one in shipment.repositories]
         name = _digest(shipment.working, inner)
-        places[shipment.root] = _written(
-            versions.cache_directory() / "copies" / name, shipment.working, inner
-        )
+        places[shipment.root] = _written(cache.cache_directory() / "copies" / name, shipment.working, inner)
     moves = Moves(places)
     start = Path(moves.text(shipment.directory))
     start.mkdir(parents=True, exist_ok=True)
@@ -134,6 +132,7 @@ def _written(tree: Path, files: Tree, repositories: Iterable[str] = ()) -> str:
     """Write a directory, which appears complete or not at all, and return its path."""
     with locked(tree):
         if not tree.is_dir():
+            cache.make_room(tree)
             unfinished = tree.with_suffix(".part")
             shutil.rmtree(unfinished, ignore_errors=True)
             unfinished.mkdir()

@@ -18,7 +18,7 @@ from harness.campaigns.dask.moved_paths import Moves
 from harness.errors import UsageError, one_line
 from harness.gating.versions.builds import Builder, digest, files_below, id_of_image, locked
 from harness.live.third_party.versions import BUILD_FILE, Version
-from harness.planning import versions
+from harness.planning import cache, versions
 from harness.planning.compose_upgrades import GENERATED
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec, moving_paths
@@ -34,8 +34,12 @@ def restored(run: Path, gate: Path, say: Callable[[str], None]) -> Iterator[None
     sources, (spec, _) = read_sources(gate), load_spec(run)
     root = Path(sources.root)
     is_at_home = root.is_dir() and (str(gate) == sources.gate or Path.cwd().is_relative_to(root))
-    recipes = [one for one in sources.builds if _uses(spec, one) and not (is_at_home and _exists(one))]
-    if is_at_home and not recipes:
+    used = [recipe for recipe in sources.builds if _names(spec, recipe.image or recipe.directory)]
+    for directory in (sources.base_directory, *(recipe.directory for recipe in used)):
+        cache.use(Path(directory))
+    recipes = [recipe for recipe in used if not (is_at_home and _exists(recipe))]
+    lacks_base = _names(spec, sources.base_directory) and not Path(sources.base_directory).is_dir()
+    if is_at_home and not recipes and not lacks_base:
         yield
         return
     try:
@@ -52,8 +56,8 @@ def restored(run: Path, gate: Path, say: Callable[[str], None]) -> Iterator[None
         sys.path[:] = search_path
 
 
-def _uses(spec: RunSpec, recipe: Recipe) -> bool:
-    return bool(Moves({recipe.image or recipe.directory: ""}).value(spec) != spec)
+def _names(spec: RunSpec, place: str) -> bool:
+    return bool(Moves({place: ""}).value(spec) != spec)
 
 
 def _exists(recipe: Recipe) -> bool:
@@ -88,7 +92,7 @@ class _Restorer:
         self._untracked = {name: file for name, file in untracked.items() if file.is_file()}
         digests = {name: digest(file) for name, file in self._untracked.items()}
         inputs = ascii((self.clone, self._base, sources.changed, sources.deleted, digests))
-        self._tree = versions.cache_directory() / "copies" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
+        self._tree = cache.cache_directory() / "copies" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
         self._of_files = Moves({sources.root: str(self._tree), sources.base_directory: str(self._base)})
 
     def restore(self, recipes: list[Recipe], spec: RunSpec, *, is_at_home: bool) -> Moves:
@@ -141,6 +145,7 @@ class _Restorer:
         with locked(self._tree):
             if self._tree.is_dir():
                 return
+            cache.make_room(self._tree)
             part = self._tree.with_suffix(".part")
             shutil.rmtree(part, ignore_errors=True)
             shutil.copytree(self._base, part, symlinks=True)

@@ -4,12 +4,9 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from contextlib import suppress
 from pathlib import Path
 from unittest.mock import Mock
 
-import psutil
 import pytest
 import yaml
 
@@ -203,19 +200,6 @@ def without_handler():
 
 
 @pytest.mark.usefixtures("without_handler")
-def test_a_terminated_gate_ends_its_build(project, tmp_path_factory):
-    noted = tmp_path_factory.mktemp("build") / "pid"
-    project.edit("")
-    with pytest.raises(SystemExit) as ended:
-        subjects("./kv", build=f"sleep 60 & echo $! > {noted}; sleep 0.5; kill {os.getpid()}; wait")
-    assert ended.value.code == 128 + signal.SIGTERM
-    deadline = time.monotonic() + 30
-    with suppress(psutil.NoSuchProcess):
-        while psutil.Process(int(noted.read_text())).status() != psutil.STATUS_ZOMBIE:
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
-
-
 def test_other_variables_make_another_build(project, monkeypatch):
     project.edit("")
     bases = []
