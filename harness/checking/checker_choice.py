@@ -32,6 +32,7 @@ from harness.checking.histories import opened
 from harness.checking.request import Found, Request
 from harness.errors import UsageError, as_usage_error, refused_file
 
+HISTORY_FILE = "history.jsonl"
 TRACE_FILE = "trace.jsonl"
 _READING = "(?:fields|types|names|keys|initial|prefilled|returns)"
 PROPOSED = re.compile(
@@ -66,12 +67,15 @@ def judge(request: Request) -> Found:
     ops, results, trace = found.history, found.results, check.trace
     if check.of_run and request.model is request.workload is None:
         results = [*results, *antithesis.check_run(_folder(request.history))]
+    names = tuple(check.names.get(result.checker, result.checker) for result in results)
+    if _is_whole_run(request):
+        is_changed = bool(given or request.trace or flag_options(request, None))
+        results = run_folder.with_recorded(_folder(request.history), results, is_changed=is_changed)
     pinned = flags({}, options) if check.of_run else guesses.pinned(request, found, given)
     if request.report is not None:
         traced = ["--trace", str(request.trace)] if request.trace else []
         command = f"splitbrain check {shlex.join([str(request.history), *traced])} {pinned}"
         write_page(request.report, ops, results, history=request.history, command=command, trace=trace)
-    names = tuple(check.names.get(result.checker, result.checker) for result in results)
     context = (
         run_folder.other_failures(_folder(request.history), [result.checker for result in results])
         if check.of_run
@@ -81,6 +85,13 @@ def judge(request: Request) -> Found:
     return Found(
         path, names, results, inference.operations(ops), loaded - started, checked - loaded, notes, ops, trace
     )
+
+
+def _is_whole_run(request: Request) -> bool:
+    """Return whether the request is for the verdict of a stored run, and not for a particular checker's."""
+    history = request.history
+    names_run = run_folder.is_run(_folder(history)) and (history.is_dir() or history.name == HISTORY_FILE)
+    return names_run and request.model is request.workload is None
 
 
 class _Check:
@@ -162,6 +173,7 @@ class _Check:
             return results
 
         if self.of_run:  # its clients recorded what its checkers read
+            options = run_folder.early_end_options(_folder(request.history), ops) | options
             return Checked(ops, run(ops, options), options=options)
         guessed = self._request.model is None and self._request.workload is None
         found = attempt(

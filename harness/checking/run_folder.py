@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from checkers.history import Op
+from checkers.result import Result
 from harness.errors import UsageError
 from harness.storage.store import NEEDS_FILE, RUN_FILE
 
@@ -64,17 +66,43 @@ def _needs(path: Path) -> dict[str, Any]:
         raise UsageError(f"{path}: expected names of groups with lists of op indexes: {e}") from e
 
 
-def other_failures(folder: Path, checked: Container[str]) -> list[str]:
-    """Return a note for each checker, except those in ``checked``, that found the run invalid."""
+def _recorded(folder: Path) -> list[Result] | None:
+    """Return the results of a run, or None if it was interrupted before it was checked."""
     from harness.running.replay import recorded_results  # noqa: PLC0415
 
     try:
-        results = recorded_results(folder)
-    except UsageError:  # the run was interrupted
-        return []
+        return recorded_results(folder)
+    except UsageError:
+        return None
+
+
+def early_end_options(folder: Path, ops: Sequence[Op]) -> dict[str, Any]:
+    """Return the checker options that a run needs if it was interrupted."""
+    from harness.running.verdict.cut_off_runs import cut_off_options  # noqa: PLC0415
+
+    return cut_off_options(ops) if _recorded(folder) is None else {}
+
+
+def with_recorded(folder: Path, fresh: list[Result], *, is_changed: bool) -> list[Result]:
+    """Complete the ``fresh`` results of a run's history with those that the run recorded, to give its verdict.
+
+    A run that did not pass keeps its results, because it knew more than its history. If the user has changed the
+    checkers' settings (``is_changed``), it keeps only those of the checkers that did not run again.
+    """
+    recorded = _recorded(folder)
+    if recorded is None:
+        return [Result("unknown", "run", why="the run did not finish, so it cannot pass"), *fresh]
+    if not is_changed and any(result.verdict != "valid" for result in recorded):
+        return recorded
+    rechecked = {result.checker for result in fresh}
+    return [*fresh, *(old for old in recorded if old.verdict != "valid" and old.checker not in rechecked)]
+
+
+def other_failures(folder: Path, checked: Container[str]) -> list[str]:
+    """Return a note for each checker, except those in ``checked``, that found the run invalid."""
     return [
         f"the original run failed the {result.checker} checker, which was not run this time; see the run's report"
-        for result in results
+        for result in _recorded(folder) or ()
         if result.verdict == "invalid" and result.checker not in checked
     ]
 

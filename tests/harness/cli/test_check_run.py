@@ -75,17 +75,29 @@ def test_only_options_that_can_be_read_back_are_recorded():
     assert recorded_options(yaml.safe_load(yaml.safe_dump(options_entry(plain | others))), RUN) == plain
 
 
-def test_a_failed_checker_that_is_not_repeated_is_named(call):
+def test_a_run_that_failed_outside_its_history_fails_the_check(call):
     assert call(*TEST, "--option", 'checker={"max_recovery_s": 0.000001}').code == 1
-    called = call("check", str(RUN))
-    assert called.code == 0
-    assert mentions(called.out, "original", "progress checker")
-    assert "the original run failed" in call("check", str(RUN / "history.jsonl")).out
-    called = call("check", str(RUN), "--checker", "progress")
-    assert called.code == 1
-    assert "the original run" not in called.out
-    (RUN / "results.json").write_text("[")
+    for given in ("latest", str(RUN), str(RUN / "history.jsonl")):
+        called = call("check", given)
+        assert (called.code, "progress" in called.out) == (1, True), called
+    assert call("check", str(RUN), "--budget-s", "100").code == 1
+    assert json.loads(call("check", str(RUN), "--json").out)["anomalies"]
+    assert call("check", str(RUN), "--report", "page.html").code == 1
+    assert call("check", str(RUN), "--checker", "progress").code == 1
+    called = call("check", str(RUN), "--checker", "linearizability")
+    assert (called.code, mentions(called.out, "original", "progress checker")) == (0, True)
+
+
+@pytest.mark.usefixtures("raft_run")
+def test_a_run_without_a_verdict_does_not_pass_the_check(call):
     assert call("check", str(RUN)).code == 0
+    stored = json.loads((RUN / "results.json").read_text())
+    stored["results"].append({"verdict": "unknown", "checker": "bite", "why": "no fault took effect"})
+    (RUN / "results.json").write_text(json.dumps(stored))
+    assert call("check", str(RUN)).code == 2
+    (RUN / "results.json").unlink()
+    called = call("check", str(RUN))
+    assert (called.code, "did not finish" in called.out) == (2, True)
 
 
 @pytest.mark.usefixtures("raft_run")
