@@ -26,7 +26,7 @@ class Effect(StrEnum):
     WARNING = "warning"
     """it is shown beside the verdict"""
     WEAK = "weak"
-    """the pass is weak, which ``gate --strict`` rejects"""
+    """a gate's pass is weak, which ``--strict`` rejects; a hunt does not pass"""
     INCONCLUSIVE = "inconclusive"
     """there is no pass"""
 
@@ -93,7 +93,9 @@ class Rule(NamedTuple):
 
 
 RULES = {
-    Kind.TOO_FEW_RUNS: Rule(Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", MINUTES),
+    Kind.TOO_FEW_RUNS: Rule(
+        Effect.INCONCLUSIVE, "Fewer runs were checked than a pass needs.", MINUTES, "incomplete"
+    ),
     Kind.COST_UNDECIDED: Rule(Effect.INCONCLUSIVE, "A cost may have grown beyond its tolerance.", MINUTES),
     Kind.ATTRIBUTION_UNFINISHED: Rule(
         Effect.INCONCLUSIVE, "A failure needs more repetitions to tell whether it is new.", MINUTES
@@ -105,7 +107,11 @@ RULES = {
     Kind.UNCONFIRMED: Rule(
         Effect.INCONCLUSIVE, "A failure was neither confirmed nor cleared.", label="unconfirmed failure"
     ),
-    Kind.NO_VERDICT: Rule(Effect.INCONCLUSIVE, "A needed run hung or broke, or most runs were unknown."),
+    Kind.NO_VERDICT: Rule(
+        Effect.INCONCLUSIVE,
+        "A needed run broke or was aborted, most runs were unknown, or a hunt was interrupted.",
+        label="incomplete",
+    ),
     Kind.NOT_COMPARABLE: Rule(Effect.INCONCLUSIVE, "An upgrade or a cost could not be tested."),
     Kind.LINES_UNKNOWN: Rule(
         Effect.INCONCLUSIVE, "`--require-tested` cannot see which lines ran.", REQUIRE_TESTED
@@ -113,6 +119,7 @@ RULES = {
     Kind.FAULTS_MISSING: Rule(
         Effect.WEAK,
         "A fault applies, but lacks root, a package or a declaration, or keeps nodes from starting.",
+        label="incomplete",
     ),
     Kind.NOT_EXERCISED: Rule(Effect.WEAK, "The runs were not seen to reach the change."),
     Kind.NOT_SEPARATED: Rule(Effect.WEAK, "The base used a part of the change."),

@@ -227,7 +227,8 @@ def hunt(
 
     The search ends after ``runs`` runs or ``minutes``, whichever comes first. ``minutes`` includes preparation and
     shrinking. ``clusters`` is the number of real clusters at once; None: as many as the machine has room for.
-    ``workload`` and ``nemesis`` limit the choice of workloads and faults.
+    ``workload`` and ``nemesis`` limit the choice of workloads and faults. The verdict is unknown if the limits leave
+    the first pass unfinished, or if a fault that applies cannot be injected.
     """
     expect("hunt: --runs", runs, POSITIVE_INTEGER, optional=True)
     expect("hunt: --minutes", minutes, POSITIVE_NUMBER, optional=True)
@@ -276,12 +277,16 @@ def hunt(
 def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: int | None) -> Bounds:
     """Return the limits of a hunt, multiplied by pytest's effort. ``runs`` counts long and short runs together."""
     from harness.hunting.scheduling.scheduler import Bounds  # noqa: PLC0415
+    from harness.hunting.scheduling.simulated_scheduler import RUNS_MIN  # noqa: PLC0415
 
     effort = getattr(_test(), "effort", 1)
     seconds = minutes * 60 * effort if minutes else UNLIMITED_S
     if minutes and not runs:
         return Bounds(seconds, first=True, clusters=clusters)
-    total = max(1, round((runs or RUNS) * effort))
+    stated = runs or RUNS
+    total = max(
+        min(stated, RUNS_MIN), round(stated * effort)
+    )  # Less effort must not cut the first pass short.
     long = max(1, total // RUNS_PER_LONG) if base.simulated else total
     return Bounds(seconds, long, first=True, short_runs=total - long, clusters=clusters)
 

@@ -55,7 +55,7 @@ SYSTEM_PYTHON = "/usr/bin/python3"
 FOUND_SHARE = 0.8
 POLL_S = 0.5
 SEEDS_PER_TRY = 1000
-INTERRUPTED = 130
+UNKNOWN, INTERRUPTED = 2, 130
 DATABASE_MINUTES = 5.0
 STACK_MINUTES = 10.0
 
@@ -132,11 +132,16 @@ class Hunt(msgspec.Struct):
     code: int
     cpu_s: float = 0.0
     """the CPU time until the symptom, or else until the end"""
+    is_unfinished: bool = False
+    """whether the hunt was inconclusive without an unconfirmed failure, as when its time is too short"""
 
     @property
     def has_passed(self) -> bool:
-        if self.code == INTERRUPTED:  # at its limit of CPU time
+        """Whether the hunt raised no false alarm. The benchmark's budget may be too short for a first pass."""
+        if self.code == INTERRUPTED:  # an earlier commit, at its limit of CPU time
             return self.runs > self.unknown and not self.others
+        if self.is_unfinished:
+            return self.runs > 2 * self.unknown
         return self.code == 0 or (self.code == 1 and bool(self.defects) and not self.others)
 
 
@@ -297,7 +302,15 @@ def hunt(
     others = sorted({one for run in runs for one in _unexplained(run, bug) if not _matches(one, symptoms)})
     defects = sorted({_known(one, run, bug) for run in runs for one in _failures(run)} - {""})
     faults = next((" + ".join(run["nemesis"]) or "no faults" for run in _hits(runs, bug, symptoms)), "")
-    return Hunt(len(runs), unknown, found_s, faults, others, defects, process.returncode, cpu_s)
+    is_unfinished = process.returncode == UNKNOWN and not _has_unconfirmed_failure(store)
+    return Hunt(
+        len(runs), unknown, found_s, faults, others, defects, process.returncode, cpu_s, is_unfinished
+    )
+
+
+def _has_unconfirmed_failure(store: Path) -> bool:
+    states = (json.loads(path.read_bytes()) for path in store.glob("hunt-*/2*/campaign.json"))
+    return any(state["tried"]["unconfirmed"] for state in states)
 
 
 def _hits(runs: Sequence[dict[str, Any]], bug: Bug, symptoms: Sequence[str]) -> list[dict[str, Any]]:
@@ -345,6 +358,7 @@ def _buggy_cell(found: Hunt) -> str:
 def _fixed_cell(found: Hunt) -> str:
     alarms = ", ".join(found.others) or "none"
     ending = f", exit code {found.code}" if not found.has_passed and not found.others else ""
+    ending = ending or (", inconclusive" if found.is_unfinished else "")
     defects = "".join(f"; another defect: {defect}" for defect in found.defects)
     return f"{alarms} in {found.runs} runs ({found.unknown} unknown{ending}){defects}"
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from msgspec.structs import replace
 
+from harness.campaigns.criteria.pass_criteria import NO_PASS
 from harness.campaigns.failures.shrink_failures import Minimized, OnProgress
 from harness.campaigns.output.html_report import campaign_report
 from harness.cli.browser import OpenOption, open_in_browser
@@ -43,7 +43,8 @@ from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, near
 from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
 from harness.hunting.scheduling.scheduler import Bounds, Scheduler
-from harness.limitations import WEAKLY, Kind, Limitation, brief_lines
+from harness.hunting.search_space.space import uninjected
+from harness.limitations import Kind, Limitation, brief_lines, having
 from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
@@ -61,11 +62,10 @@ HELP = {
 }
 """field -> the help of its flag, where it differs from that in ``splitbrain test``"""
 MINUTES = 10.0
-"""the default of ``--minutes``"""
+"""the default of ``--minutes``, unless the first pass needs more"""
 OUTCOMES = {
     OK: "no failures found",
     INVALID: "failures found",
-    UNKNOWN: "inconclusive: too few runs could be checked",
     USAGE: "inconclusive: at least one run could not start or finish",
     FAILED: "inconclusive: at least one run did not finish because of an internal error",
 }
@@ -76,18 +76,12 @@ def register(app: typer.Typer) -> None:
     app.command("hunt")(with_flags(hunt, HUNT_FLAGS, **HELP))
 
 
-def outcome_line(code: int, *, unconfirmed: bool = False) -> str:
-    """Return the hunt's result in words. It does not say that nothing failed if a failure is unconfirmed."""
-    if code == UNKNOWN and unconfirmed:
-        return "inconclusive: a failure was neither confirmed nor cleared"
-    return OUTCOMES[code]
-
-
 class _Printer(HuntObserver):
     """Prints the steps of a hunt. ``command`` repeats it."""
 
     def __init__(self, seed: int, command: str) -> None:
         self.console = console()
+        self.has_searched = False
         self._seed = seed
         self._command = command
 
@@ -99,6 +93,9 @@ class _Printer(HuntObserver):
 
     def searching(self, _directory: Path, scheduler: Scheduler) -> None:
         say(f"seed {self._seed}; again: {self._command}")
+        self.has_searched = True
+        for missing in uninjected(scheduler.space, {}):
+            say(f"this hunt can find failures, but cannot pass without {', '.join(missing.names)}", "yellow")
         if scheduler.real_base is not None:
             detail(scheduler.clusters.in_words())
         else:
@@ -127,18 +124,22 @@ def _command(request: HuntRequest, fields: Fields) -> str:
         del stated["system"]
     counts = {"--runs": request.bounds.runs, "--short-runs": request.bounds.short_runs}
     own = [Argument(flag, str(number)) for flag, number in counts.items() if number is not None]
-    if request.bounds.seconds != 60 * MINUTES:
+    if not request.bounds.completes_first_pass:
         own.append(Argument("--minutes", f"{request.bounds.seconds / 60:g}"))
     if request.bounds.first:
         own.append(Argument("--first"))
     return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
-def _is_shown(limitation: Limitation, *, has_failed: bool) -> bool:
-    """Return whether a limitation gets a line above the result, which itself mentions an unfinished first pass."""
-    if has_failed:  # what was left untested says nothing about a failure
-        return limitation.kind in (Kind.UNCONFIRMED, Kind.STARVED)
-    return limitation.kind is not Kind.UNTRIED
+def _outcome(code: int, obstacles: Sequence[Limitation]) -> str:
+    """Return the hunt's result in words. ``obstacles`` kept it from passing."""
+    if code != UNKNOWN:
+        return OUTCOMES[code]
+    if not obstacles:
+        return "inconclusive: too few runs could be checked"
+    if any(obstacle.kind is Kind.UNCONFIRMED for obstacle in obstacles):
+        return "inconclusive: a failure was neither confirmed nor cleared"
+    return f"inconclusive: {obstacles[0].text}"
 
 
 def _say_result(result: HuntResult) -> None:
@@ -147,39 +148,36 @@ def _say_result(result: HuntResult) -> None:
     page = campaign_report(result.directory)
     tried = result.tried
     code = result.judgement.code
+    limitations = result.judgement.limitations
+    outcome = _outcome(code, having(limitations, *NO_PASS))
     if is_verbose():
-        say_lines(display.lines(runs, replace(tried, first_pass=None)))  # the result has that
+        say_lines(display.lines(runs, tried))
+    elif code == INVALID:  # What was left untested says nothing about a failure, but more may be hiding.
+        kinds = (Kind.UNCONFIRMED, Kind.STARVED, Kind.TOO_FEW_RUNS)
+        say_lines(brief_lines(one for one in limitations if one.kind in kinds), "yellow")
     else:
-        shown = [one for one in result.judgement.limitations if _is_shown(one, has_failed=code == INVALID)]
-        say_lines(brief_lines(shown), "yellow")
-        if code != INVALID:
-            say(f"coverage: {display.coverage(tried)}")
+        say_lines(brief_lines(one for one in limitations if one.text not in outcome), "yellow")
+        say(f"coverage: {display.coverage(tried)}")
     say_known(result.state, result.directory)
     say_unexplained(result.state, result.directory)
     say_refused(result.state, "hunt")
-    outcome = outcome_line(code, unconfirmed=bool(tried.unconfirmed))
-    if result.judgement.is_weak:
-        outcome += f",{WEAKLY}"
-    outcome += f" ({display.totals(runs, tried.short)})"
-    outcome += "".join(
-        f", but {one.text}" for one in result.judgement.limitations if one.kind is Kind.UNTRIED
-    )
-    if result.interrupted:
+    if result.interrupted and code != UNKNOWN:
         outcome = f"interrupted; {outcome}"
-    say(outcome, STYLES[result.judgement.conclusion.verdict])
+    say(f"{outcome} ({display.totals(runs, tried.short)})", STYLES[result.judgement.conclusion.verdict])
     say_report(page, next_command(result.state, result.directory, result.failures))
 
 
 def hunt(
     minutes: Annotated[
-        float,
+        float | None,
         typer.Option(
             min=0.01,
             max=10_000,
-            help="Total time in minutes, including preparation and shrinking.",
+            help="Total time in minutes, including preparation and shrinking "
+            f"(default: {MINUTES:g}, or as long as the first pass needs).",
             metavar="N",
         ),
-    ] = MINUTES,
+    ] = None,
     runs: Annotated[
         int | None,
         typer.Option(min=0, help="Maximum number of long runs (see also --short-runs).", metavar="N"),
@@ -234,12 +232,18 @@ def hunt(
         raise UsageError(
             "hunt: --runs 0 leaves nothing to run. Increase --runs, or use --short-runs with --env sim."
         )
-    seconds = minutes * 60
+    seconds = 60 * (minutes or MINUTES)
     request = HuntRequest(
         base=base,
         stated=frozenset(fields),
         bounds=Bounds(
-            seconds, runs, first, short_runs, 0.0 if no_shrink else SHRINK_SHARE * seconds, clusters
+            seconds,
+            runs,
+            first,
+            short_runs,
+            0.0 if no_shrink else SHRINK_SHARE * seconds,
+            clusters,
+            completes_first_pass=minutes is None,
         ),
         began=began,
         workloads=listed_names("--workload", workload),
@@ -248,7 +252,14 @@ def hunt(
         place=place_of(dask, jobs),
         shrink=not no_shrink,
     )
-    result = orchestration.hunt(request, open_store(store), _Printer(base.seed, _command(request, fields)))
+    printer = _Printer(base.seed, _command(request, fields))
+    try:
+        result = orchestration.hunt(request, open_store(store), printer)
+    except KeyboardInterrupt:
+        if printer.has_searched:
+            raise
+        say("inconclusive: the hunt was interrupted during its preparation", STYLES["unknown"])
+        return UNKNOWN
     _say_result(result)
     if open_report:
         open_in_browser(result.directory / "report.html")

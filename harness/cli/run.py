@@ -55,7 +55,7 @@ from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
 from harness.errors import INVALID, UsageError, as_usage_error
-from harness.limitations import WEAKLY, brief_lines, full_lines
+from harness.limitations import brief_lines, full_lines
 from harness.planning.flags import Argument, arguments, command_line
 from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
@@ -249,8 +249,7 @@ def say_outcome(state: State, judgement: Judgement, page: Path, *, has_matrix: b
         for criterion in conclusion.unmet[1:]:  # The first is printed below, as the reason for the result.
             say(f"not met: {criterion.text}", COLOURS[criterion.verdict])
     reason = conclusion.unmet[0].text if conclusion.unmet else _describe_extent(state.figures)
-    qualifier = WEAKLY if judgement.is_weak else ""
-    say(f"{conclusion.word}{qualifier} - {reason}", STYLES[conclusion.verdict])
+    say(f"{conclusion.word} - {reason}", STYLES[conclusion.verdict])
 
 
 def _say_tables(state: State, conclusion: Conclusion, directory: Path, *, has_matrix: bool) -> None:

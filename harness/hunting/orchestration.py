@@ -69,10 +69,6 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     reports: bool = True
     """If this is true, shrinking writes HTML reports, for which it must replay runs."""
 
-    def left_s(self) -> float:
-        """Return the seconds until the hunt's time limit."""
-        return self.began + self.bounds.seconds - time.monotonic()
-
 
 class HuntResult(msgspec.Struct, frozen=True):
     """The result of a hunt.
@@ -135,6 +131,7 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     """Hunt for failures, and keep the runs in ``store``. Raises UsageError.
 
     Ctrl-C ends the search or the shrinking, and sets ``interrupted``; the failures so far are then not shrunk.
+    An interrupted search does not pass.
     """
     warn_of_unused([request.base])
     scheduler = _prepare_scheduler(request, observer)
@@ -147,17 +144,18 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     try:
         judgement = runner.run(request.place or request.jobs)
     except KeyboardInterrupt:
-        interrupted = True
+        interrupted = scheduler.is_interrupted = True
         judgement = runner.finish()
         request = replace(request, shrink=False)
 
     searched_s = time.monotonic() - search_began
     wanted_s = max(CAMPAIGN_S, scheduler.shrinking_s(), SHRINK_SHARE * searched_s)
+    time_s = min(wanted_s, max(0.0, scheduler.left_s()))
     try:
-        failures = _collect_failures(request, runner, wanted_s, observer)
+        failures = _collect_failures(request, runner, time_s, observer)
     except KeyboardInterrupt:
         interrupted = True
-        failures = _collect_failures(replace(request, shrink=False), runner, wanted_s, observer)
+        failures = _collect_failures(replace(request, shrink=False), runner, time_s, observer)
 
     state = runner.state
     if request.remembers:
@@ -191,7 +189,7 @@ def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Schedule
             defers=request.bounds.runs is None,
         )
     space = prepared.space
-    bounds = replace(request.bounds, seconds=request.left_s())
+    bounds = replace(request.bounds, seconds=request.began + request.bounds.seconds - time.monotonic())
     progress = HuntProgress(space, observer.console, bounds.seconds)
     stated = request.stated
     if "nodes" in space.system.run_defaults:
@@ -207,14 +205,12 @@ def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Schedule
 
 
 def _collect_failures(
-    request: HuntRequest, runner: CampaignRunner, wanted_s: float, observer: HuntObserver
+    request: HuntRequest, runner: CampaignRunner, time_s: float, observer: HuntObserver
 ) -> list[Minimized]:
-    """Return the failures that the request asks for. If there is time, shrink them for up to ``wanted_s``."""
+    """Return the failures that the request asks for. If there is time, shrink them for up to ``time_s``."""
     runs = first_of_each_kind(runner.state.runs)
     if request.failures == "first":
         runs = runs[:1]
-    left_s = max(0.0, request.left_s())
-    time_s = min(wanted_s, left_s)
     # On a real cluster, shrinking needs the time to repeat a failed run at least once.
     failed_runs = [run for run in runner.state.runs if run.sign]
     has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in failed_runs)

@@ -155,7 +155,7 @@ from rules import fails
 from {module} import SYSTEM
 
 if __name__ == "__main__":
-    print(splitbrain.hunt(SYSTEM, runs=4, jobs=2, nemesis="pause", **{RUN}).verdict)
+    print(splitbrain.hunt(SYSTEM, runs=100, jobs=2, nemesis="pause", **{RUN}).verdict)
     print("seen" in splitbrain.hunt(SYSTEM, runs=4, jobs=2, invariants=[fails], shrink=False, **{RUN}).diagnosis)
 """
     assert output(project, program).split() == ["valid", "True"]

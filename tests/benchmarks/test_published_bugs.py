@@ -57,6 +57,11 @@ def test_another_defect_excuses_only_its_own_runs(code, others, defects, has_pas
     assert Hunt(10, 0, None, "", others, defects, code).has_passed is has_passed
 
 
+@pytest.mark.parametrize(("unknown", "has_passed"), [(4, True), (5, False)])
+def test_an_unfinished_hunt_is_no_false_alarm_if_most_runs_were_checked(unknown, has_passed):
+    assert Hunt(10, unknown, None, "", [], [], 2, is_unfinished=True).has_passed is has_passed
+
+
 @pytest.mark.parametrize(
     ("fault", "changes", "counts"),
     [

@@ -85,6 +85,7 @@ def run_tests(files: list[str]) -> Called:
 def test_the_page_in_this_process(call: Call, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Starting Python for each command would double the time. The last hunt is cut to a few runs."""
     monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr("harness.hunting.scheduling.simulated_scheduler.RUNS_MIN", 5)
 
     def execute(line: str) -> Called:
         words = shlex.split(line.replace("--minutes 1", "--runs 0 --short-runs 5"))

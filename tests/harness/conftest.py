@@ -11,3 +11,10 @@ def no_code_coverage(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         "harness.hunting.scheduling.simulated_scheduler.COVERAGE_INTERVAL", 1
     )  # no batch number leaves 1 over
+
+
+@pytest.fixture
+def no_first_pass(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let hunts pass after a few runs."""
+    for scheduler in ("simulated_scheduler.SimulatedScheduler", "real_scheduler.RealScheduler"):
+        monkeypatch.setattr(f"harness.hunting.scheduling.{scheduler}._is_first_pass_over", lambda _: True)

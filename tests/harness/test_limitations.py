@@ -19,7 +19,6 @@ from harness.gating.results.decision import CORRECT, SLOWER, Decision, Section, 
 from harness.limitations import MINUTES, MORE_TIME, RULES, Effect, Kind, Limitation
 from splitbrain_loader.names import ROOT
 from tests.harness.campaigns.entries import entry
-from tests.text import mentions
 
 COMMAND = "gate --minutes=2 --seed=1 --require-tested"
 SMALL = "--nodes 3 --time-limit 2 --rate 20 --seed 3"
@@ -133,12 +132,13 @@ def test_the_console_never_leaves_out_a_reason_for_a_weak_pass():
 
 @pytest.mark.parametrize("effect", Effect)
 @pytest.mark.parametrize("command", SEARCHES)
+@pytest.mark.usefixtures("no_first_pass")
 def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, command, effect):
     lacks = [sample(kind) for kind, rule in RULES.items() if rule.effect is effect]
     monkeypatch.setattr(campaign_limitations, "_of_runs", lambda _entries: lacks)
     Path("c.yaml").write_text(CAMPAIGN)
     called = call(*SEARCHES[command].split())
-    assert called.code == (2 if effect is Effect.INCONCLUSIVE else 0), called
+    assert called.code == (2 if effect in (Effect.INCONCLUSIVE, Effect.WEAK) else 0), called
 
     *_, last = (line for line in called.out.splitlines() if line.startswith("report: "))
     page = Path(last.removeprefix("report: "))
@@ -147,10 +147,7 @@ def test_campaigns_and_hunts_show_each_kind_in_every_output(call, monkeypatch, c
         assert (lack.subject in called.out) == (effect is not Effect.NOTE)
         assert (lack.remedy in called.out) == (effect is not Effect.NOTE and not lack.rule.is_routine)
         assert all(lack.text in text for text in files)
-    for text in (called.out, *files[:2]):
-        assert mentions(text, "weak evidence") == (effect is Effect.WEAK)
-    stored = json.loads(page.with_name("campaign.json").read_text())
-    assert stored["gate"]["weak"] == [lack.text for lack in lacks if effect is Effect.WEAK]
+    assert not any("weak evidence" in text for text in (called.out, *files))
 
 
 def test_a_test_shows_each_warning_above_its_verdict(call, monkeypatch):

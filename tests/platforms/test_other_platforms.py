@@ -86,7 +86,7 @@ def test_simulation_works_and_real_clusters_are_refused(platform, tmp_path):
 def test_workers_hunt_and_shrink(platform, tmp_path):
     failing = "--nodes 3 --time-limit 2 --rate 40 --bug acknowledges-before-sync --nemesis power-loss:all"
     codes = {
-        "hunt --runs 2 --short-runs 4 --jobs 2 --nodes 3 --time-limit 1 --seed 1": 0,
+        "hunt --runs 2 --short-runs 4 --jobs 2 --nodes 3 --time-limit 1 --seed 1": 2,  # too few runs
         f"test {failing} --seed 1": 1,
         "replay latest": 1,
         "shrink latest --jobs 2": 0,

@@ -100,7 +100,7 @@ class StoredGate(msgspec.Struct, frozen=True):
     runs: list[list[str]] = []
     """Each line has the directories of the runs that violated its criterion."""
     weak: list[str] = []
-    """If the campaign passed only weakly, these are the reasons and their remedies."""
+    """Before 0.10.0, a hunt could pass weakly. These are the reasons and their remedies."""
 
     def conclusion(self, code: int | None) -> Conclusion:
         """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""

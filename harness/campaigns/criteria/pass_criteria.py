@@ -19,7 +19,7 @@ from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.results.journal_entry import Entry, Figures, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
-from harness.limitations import Effect, Limitation, having
+from harness.limitations import Effect, Kind, Limitation, having
 from splitbrain_loader.renamed import RenamedKeywords
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
@@ -28,6 +28,8 @@ LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """These criteria are also passed to the checkers of every run that is expected to be valid."""
 VERDICT_COUNTS = ("invalid", "unknown")
 """These criteria count verdicts, so unlike the others they can always be checked."""
+NO_PASS = (Effect.INCONCLUSIVE, Effect.WEAK)
+"""A limitation with one of these effects keeps a hunt from passing. Only a gate has weak passes."""
 CODES_BY_SEVERITY = (FAILED, INVALID, USAGE, UNKNOWN)
 """A campaign exits with the first of these codes that one of its criteria causes."""
 
@@ -82,14 +84,8 @@ class Judgement(msgspec.Struct):
 
     @property
     def weak(self) -> list[str]:
-        """The reasons for which the campaign passed only weakly; empty if it did not pass."""
-        if not self.passed:
-            return []
-        return [limitation.text for limitation in having(self.limitations, Effect.WEAK)]
-
-    @property
-    def is_weak(self) -> bool:
-        return bool(self.weak)
+        """A campaign has no weak pass."""
+        return []
 
 
 class _Checklist:
@@ -170,9 +166,12 @@ def judge(
     _check_known_failures(gate, known, checklist)
     for cell in expected_failure_results(entries):
         checklist.add(f"{cell.name} caught", describe(cell), met=cell.caught, code=INVALID)
-    # A hunt's unconfirmed failures are the only such limitations. They share a name, even if found after preparation.
-    for limitation in having(limitations, Effect.INCONCLUSIVE):
-        checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
+    # Only hunts have such limitations. Unconfirmed failures share a name, even if found after preparation.
+    for limitation in having(limitations, *NO_PASS):
+        if limitation.kind is Kind.UNCONFIRMED:
+            checklist.add("failures during preparation", limitation.line, met=False, code=UNKNOWN)
+        else:
+            checklist.add("all work done", limitation.text, met=False, code=UNKNOWN)
     if not entries and not has_short_runs:
         checklist.add("something ran", "no runs were executed", met=False, code=UNKNOWN)
     return checklist.judgement(limitations)

@@ -91,10 +91,11 @@ def campaign_report(folder: Path) -> Path:
     workloads = coverage.by_workload if coverage and coverage.by_workload else by_workload(long_runs)
 
     limitations = campaign_limitations.limitations(runs, coverage)
-    is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)
-    # An inconclusive limitation is already listed as a criterion that is not met.
+    is_weak = conclusion.verdict == "valid" and having(limitations, Effect.WEAK)  # only before 0.10.0
     listed_limitations = [
-        limitation for limitation in limitations if limitation.effect is not Effect.INCONCLUSIVE
+        limitation
+        for limitation in limitations
+        if not any(criterion.text.endswith(limitation.text) for criterion in conclusion.unmet)
     ]
     text = assets.render(
         "campaign.html.j2",

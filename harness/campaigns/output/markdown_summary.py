@@ -14,7 +14,6 @@ from harness.campaigns.output.fault_table import Cell, fault_table
 from harness.campaigns.results.journal_entry import Entry, Figures, by_workload, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.workload_totals import workload_lines
-from harness.limitations import WEAKLY
 from splitbrain_io.printable import printable
 
 FAILURES_MAX = 20
@@ -100,8 +99,7 @@ def _section(heading: str, body: Sequence[str]) -> list[str]:
 
 def _title(name: str, judgement: Judgement) -> list[str]:
     conclusion = judgement.conclusion
-    qualifier = WEAKLY if judgement.is_weak else ""
-    lines = [f"# {escaped(name)}: {conclusion.word}{qualifier}", ""]
+    lines = [f"# {escaped(name)}: {conclusion.word}", ""]
     if not judgement.passed:
         lines += [f"Not met: {escaped(conclusion.reason)}", ""]
     return lines

@@ -84,7 +84,7 @@ def _of_hunt(tried: Tried) -> Iterator[Limitation]:
             )
     if tried.starvation:
         yield Limitation(Kind.STARVED, tried.starvation.summary)
-    if tried.first_pass:
+    if tried.first_pass:  # only before 0.10.0
         yield Limitation(Kind.UNTRIED, tried.first_pass.summary)
     for why in dict.fromkeys(tried.skipped.values()):
         names = tuple(name for name, reason in tried.skipped.items() if reason == why)

@@ -173,12 +173,13 @@ class Tried(msgspec.Struct, kw_only=True):
 
     ``workloads`` counts the runs with a verdict, per workload.
     ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
-    ``limitations`` has the workloads and faults that were never tested, and ``unreached`` the text of its notes.
+    ``limitations`` has the work that was not done, the workloads and faults that were never tested,
+    and ``unreached`` the text of its notes.
     ``dropped`` has the reason for each fault family under which the system did not start.
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
     ``unconfirmed`` describes the failures during preparation or CPU starvation that no run confirmed or cleared.
     ``by_workload`` has each workload's operations, the guarantees that held, and what was tolerated.
-    ``first_pass`` is set if a hunt on real clusters ended before it had tried its likeliest faults.
+    ``first_pass`` is set only before 0.10.0, when a hunt could pass without having finished it.
     """
 
     workloads: dict[str, int]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
@@ -13,14 +14,16 @@ from checkers.history import read
 from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.executing.cluster_concurrency import RECENT
 from harness.campaigns.executing.jobs import Job
-from harness.campaigns.results.hunt_coverage import FirstPass, Tried
+from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.results.journal_entry import Entry
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.real.service_runs import grouped, service_run
 from harness.hunting.recipes.recipe import Generated
-from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
+from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
+from harness.hunting.scheduling.undecided_runs import UndecidedRuns
 from harness.hunting.search_space.space import tried
+from harness.limitations import Limitation
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import SETTLING_S
 from harness.planning.spec import RunSpec
@@ -46,6 +49,7 @@ class ApplicationScheduler(Scheduler):
         self._unfinished = grouped(space, space.turns[: space.first_pass])
         """the faults of each run of the first pass that has not ended"""
         self._waiting = [*self._unfinished, *grouped(space, space.turns[space.first_pass :])]
+        self._undecided = UndecidedRuns()
         self._names: dict[int, tuple[list[str], list[str]]] = {}
         """number of a run -> the names of its faults: each once, and for each entry of its schedule"""
         self._idle: set[str] = set()
@@ -95,8 +99,11 @@ class ApplicationScheduler(Scheduler):
         """Also name the run's faults in its entry: those that took effect, unless none did."""
         if entry.number in self._names:
             names, origins = self._names.pop(entry.number)
-            with suppress(ValueError):
-                self._unfinished.remove(names)
+            if names in self._unfinished:
+                if self._undecided.must_repeat(entry, names):
+                    self._waiting.insert(0, names)
+                else:
+                    self._unfinished.remove(names)
             effective = _effective(Path(job.folder.removesuffix(job.relative)) / entry.folder, origins)
             entry.nemesis = [name for name in names if name in effective] or names
             self._idle = self._idle.union(names) - effective
@@ -107,16 +114,27 @@ class ApplicationScheduler(Scheduler):
         return super().run_ended(job, entry)
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
-        found = tried(self.space, runs)
-        stopped_at_failure = self.has_failed and self.is_over()  # more time would not have helped
-        if self._unfinished and not stopped_at_failure:
+        return tried(self.space, runs)
+
+    def _is_first_pass_over(self) -> bool:
+        return not self._unfinished
+
+    def _first_pass_s(self) -> float:
+        waiting = [names for names in self._unfinished if names in self._waiting]
+        if not waiting:
+            return -math.inf
+        return self.clusters.wait_s() + self._runs_s(self._specs_of(waiting)) + PLANNING_S
+
+    def _specs_of(self, runs: list[list[str]]) -> list[RunSpec]:
+        return [service_run(self.space, names, self._seed).spec for names in runs]
+
+    def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
+        if self._unfinished:
             total = self.space.first_pass
-            left = (service_run(self.space, names, self._seed).spec for names in self._unfinished)
-            minutes = self._needed_minutes(left)
-            if self.has_failed and self._bounds.shrink_s:
-                minutes += math.ceil(self.shrinking_s() / 60)
-            found.first_pass = FirstPass(total - sum(map(len, self._unfinished)), total, minutes)
-        return found
+            progress = f"{total - sum(map(len, self._unfinished))} of its {total} faults were tried"
+            shrinking_s = self.shrinking_s() if self.has_failed and self._bounds.shrink_s else 0.0
+            yield self._unfinished_pass(progress, self._specs_of(self._unfinished), shrinking_s)
+        yield from self._undecided.limitations(runs)
 
 
 def _effective(directory: Path, origins: list[str]) -> set[str]:

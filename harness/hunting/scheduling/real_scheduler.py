@@ -6,6 +6,7 @@ of machines.
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -20,7 +21,7 @@ from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.executing.cluster_concurrency import RECENT, saturates
 from harness.campaigns.executing.jobs import Batch, Job, JobError
 from harness.campaigns.failures.known_failures import families
-from harness.campaigns.results.hunt_coverage import FirstPass, Tried
+from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.results.journal_entry import Entry
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import large_value_trial
@@ -33,10 +34,12 @@ from harness.hunting.recipes.real.maintenance import MaintenanceTurns
 from harness.hunting.recipes.real.recipe_time_shares import LONGER, RECIPES, due_runs
 from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.recipes.recipe import Draft, Generated, Recipe
-from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
+from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
+from harness.hunting.scheduling.undecided_runs import UndecidedRuns
 from harness.hunting.search_space import load
 from harness.hunting.search_space.run_length_for_leases import Expiry, needed_s
 from harness.hunting.search_space.space import AT_START, SearchSpace, runnable, tried
+from harness.limitations import Limitation
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade
@@ -101,6 +104,7 @@ class RealScheduler(Scheduler):
         if bounds.runs is not None:
             self._state.load_runs_max = bounds.runs // RUNS_PER_LOAD_RUN
         self._first_pass = first_pass.FirstPassProgress(self.space, self._state.waiting)
+        self._undecided = UndecidedRuns()
 
         opening = self._opening_run()
         opening_spec = self._shortened_to_fit(opening.spec)
@@ -188,9 +192,30 @@ class RealScheduler(Scheduler):
 
     def _rest_of_first_pass_s(self) -> float:
         """Estimate the time for the runs of the first pass that have not begun."""
-        specs = [first_pass.spec_of(self.space, run, self._next_seed) for run in self._state.waiting]
-        total_s = sum(self.expected_s(spec) for spec in specs)
+        total_s = sum(self.expected_s(spec) for spec in self._specs_of(self._state.waiting))
         return total_s / self.clusters.limit
+
+    def _specs_of(self, runs: Sequence[PassRun]) -> list[RunSpec]:
+        return [first_pass.spec_of(self.space, run, self._next_seed) for run in runs]
+
+    def _is_first_pass_over(self) -> bool:
+        return not self._first_pass.unfinished and not self._untried_workloads
+
+    def _first_pass_s(self) -> float:
+        if not self._state.waiting and not self._trials.pending:
+            return -math.inf
+        return self.clusters.wait_s() + self._runs_s(self._specs_of(self._state.waiting)) + PLANNING_S
+
+    def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
+        if not self._is_first_pass_over():
+            left = [
+                *self._first_pass.unfinished,
+                *first_pass.workload_runs(self.space, self._untried_workloads),
+            ]
+            done = self._first_pass.tried
+            progress = f"{done} of its {done + sum(len(run.faults) for run in left)} faults were tried"
+            yield self._unfinished_pass(progress, self._specs_of(left))
+        yield from self._undecided.limitations(runs)
 
     def _can_begin(self, run: PassRun) -> bool:
         spec = first_pass.spec_of(self.space, run, self._next_seed)
@@ -241,7 +266,8 @@ class RealScheduler(Scheduler):
         self._trials = replace(trials, pending=[])
         trials.left_out = {}  # These workloads have already been reported.
         base = self.space.base
-        try_workloads = partial(try_pending, base, trials, search_s, self.clusters.wait_s())
+        within_s = self.within_s() if self._awaits_first_pass else search_s
+        try_workloads = partial(try_pending, base, trials, within_s, self.clusters.wait_s())
         return Batch("trials", try_workloads, base)
 
     def _large_value_trial(self, search_s: float) -> Batch:
@@ -290,7 +316,7 @@ class RealScheduler(Scheduler):
         return ""
 
     def run_ended(self, job: Job, entry: Entry) -> bool:
-        self._first_pass.end(entry)
+        self._first_pass.end(entry, self._undecided.must_repeat)
         if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
             self._state.spent_s[job.planned.recipe] += self.clusters.displaced_s(entry.use)
         effective_variants = [variant for variant, faults in entry.shapes.items() if faults.effective]
@@ -348,12 +374,4 @@ class RealScheduler(Scheduler):
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried_workloads])
         coverage = tried(space, runs, self.short, self._startup_faults.dropped)
         coverage.points = sweeps.coverage(space, self.directory)
-        unfinished = self._first_pass.unfinished
-        is_limited_by_time = self._bounds.runs is None
-        if unfinished and is_limited_by_time and not self.has_failed:
-            specs = [first_pass.spec_of(self.space, run, self._seed) for run in unfinished]
-            tried_faults = self._first_pass.tried
-            untried_faults = sum(len(run.faults) for run in unfinished)
-            minutes = self._needed_minutes(specs)
-            coverage.first_pass = FirstPass(tried_faults, tried_faults + untried_faults, minutes)
         return coverage

@@ -1,7 +1,9 @@
 """The limits of a hunt, and what its schedulers share: they supply the campaign runner with work until a limit.
 
-The hunt discards unfinished runs once it is 2% over its time limit, except for its first run on a real cluster and
+The hunt cuts off unfinished runs once it is 2% over its time limit, except for its first run on a real cluster and
 the reruns that confirm failures. It reserves time for shrinking only if two runs would fit in that time.
+
+A hunt passes only if its *first pass* is complete. Each scheduler says what that is.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ import math
 import time
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import msgspec
@@ -30,6 +32,7 @@ from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.preparation_failure_retries import GROUP, Retries, is_only_late
+from harness.limitations import MORE_TIME, Kind, Limitation
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
@@ -37,6 +40,14 @@ from harness.running.verdict import unused_versions
 
 GRACE_SHARE = 0.02
 """Runs on real clusters are cut off when the hunt is overdue by this share of its time."""
+PASS_MARGIN = 1.5
+"""A first pass takes this many times as long as its own runs, because others run between them."""
+PLANNING_S = 5.0
+"""When a hunt extends its time for a run, it adds this much for planning it."""
+UNFINISHED = "the first pass is unfinished"
+INTERRUPTED = Limitation(
+    Kind.NO_VERDICT, "the hunt was interrupted", "let it finish, or give it fewer --minutes"
+)
 
 
 class Bounds(msgspec.Struct, frozen=True):
@@ -54,6 +65,8 @@ class Bounds(msgspec.Struct, frozen=True):
     """Once a run has failed, this much of ``seconds`` is left for shrinking."""
     clusters: int | None = 1
     """This many real clusters run at once. None means as many as the machine has room for."""
+    completes_first_pass: bool = False
+    """If this is true, ``seconds`` grows until the first pass is complete or a run has failed."""
 
 
 class Goal(msgspec.Struct, frozen=True):
@@ -100,6 +113,7 @@ class Scheduler(WorkSource, ABC):
         self.long_ended = 0
         self.has_failed = False
         """This is true once a run has had a failure that the hunt looks for."""
+        self.is_interrupted = False
         self._goal = goal
         self._is_stopped = False
         self._seed = seed
@@ -109,7 +123,8 @@ class Scheduler(WorkSource, ABC):
         self._long_s = 0.0
         """The long runs that have ended took this long in total."""
         self._planned_runs = 0
-        self._until = time.monotonic() + bounds.seconds
+        self._began = time.monotonic()
+        self._until = self._began + bounds.seconds
         self._has_attempted = False
         real = self.real_base
         self._load = None if real is None else LoadAccount(has_containers=real.traits.has_containers)
@@ -125,12 +140,31 @@ class Scheduler(WorkSource, ABC):
         """Return the next work, if any. The ``doubtful`` runs have failed, but a rerun must still confirm that."""
         if self._mandatory_runs:
             return self._mandatory_runs.popleft()
+        if self._awaits_first_pass:
+            self.extend(max(0.0, self._first_pass_s() - self._search_s(doubtful)))
         search_s = self._search_s(doubtful)
         # If the rerun confirms a doubtful failure, a hunt for the first failure needs no further run.
         may_be_over = self._bounds.first and bool(doubtful)
         if self.is_over() or may_be_over or search_s < 0 or self.retries.is_measuring:
             return None
         return self._next_retry(search_s) or self.new_work(search_s)
+
+    @property
+    def _awaits_first_pass(self) -> bool:
+        """Whether the time limit must give way to the first pass."""
+        return self._bounds.completes_first_pass and not self.has_failed and not self._is_first_pass_over()
+
+    @abstractmethod
+    def _is_first_pass_over(self) -> bool:
+        """Return whether all the work of the first pass has ended."""
+
+    @abstractmethod
+    def _first_pass_s(self) -> float:
+        """Return how much time must be left so that the rest of the first pass can begin."""
+
+    @abstractmethod
+    def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
+        """Yield the work that a pass needs, but that these runs and the short runs have not done."""
 
     def _search_s(self, doubtful: Iterable[tuple[Job, Entry]]) -> float:
         """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
@@ -139,7 +173,7 @@ class Scheduler(WorkSource, ABC):
         # Shrinking gets nowhere unless more than two runs fit in its time.
         if self.has_failed and shrink_s > 2 * self.expected_s(self.first.spec):
             reserved_s += shrink_s
-        return self._until - time.monotonic() - reserved_s
+        return self.left_s() - reserved_s
 
     def _next_retry(self, search_s: float) -> Planned | None:
         """Plan the next run that repeats an observed failure, if one is due."""
@@ -207,15 +241,21 @@ class Scheduler(WorkSource, ABC):
         return super().attempt_ended(job, result, shared=shared)
 
     def extend(self, seconds: float) -> None:
-        """Give the hunt more time, because its goal has used some."""
+        """Give the hunt more time, because its goal has used some or its first pass needs it."""
         self._until += seconds
         self.progress.extend(seconds)
+
+    def left_s(self) -> float:
+        """Return the seconds until the hunt's time limit."""
+        return self._until - time.monotonic()
 
     def is_over(self) -> bool:
         return self._is_stopped or (self._bounds.first and self.has_failed)
 
     def within_s(self) -> float:
-        left_s = self._until + GRACE_SHARE * self._bounds.seconds - time.monotonic()
+        left_s = self.left_s() + GRACE_SHARE * self._bounds.seconds
+        if self._awaits_first_pass:
+            return max(0.0, left_s) + self._bounds.seconds
         is_first_real_run = self.real_base is not None and not self._has_attempted
         if is_first_real_run:
             return max(0.0, left_s) + OVERTIME_S
@@ -245,10 +285,15 @@ class Scheduler(WorkSource, ABC):
         return checker_options.issubset(settings(self.space.base))
 
     def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
-        """A hunt passes if no run is invalid or awaits confirmation, and at most half are unknown."""
+        """A hunt passes if its work is done, no run is invalid or unconfirmed, and at most half are unknown."""
         tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.space.excluded | self._prepared.skipped
         tried.unconfirmed = self._unconfirmed_failures(runs)
+        stopped_at_failure = self._bounds.first and any(run.verdict == "invalid" for run in runs)
+        if not stopped_at_failure:
+            tried.limitations = [*self._undone(runs), *tried.limitations]
+        if self.is_interrupted:
+            tried.limitations.insert(0, INTERRUPTED)
         if self._load is not None:
             uses = [run.use for run in runs if run.use is not None]
             tried.starvation = self._load.starvation(uses)
@@ -268,15 +313,32 @@ class Scheduler(WorkSource, ABC):
         undecided = [f"{run.why} (see {run.folder})" for run in starved + lost_guest]
         return not_retried + undecided
 
-    def _needed_minutes(self, left: Iterable[RunSpec]) -> int:
-        """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are ``left``."""
-        runs_s = [self.expected_s(spec) for spec in left]
-        # The runs share the clusters, but together they take at least as long as the longest.
-        left_s = max(sum(runs_s) / self.clusters.limit, *runs_s)
+    def _runs_s(self, specs: Iterable[RunSpec]) -> float:
+        """Estimate the time for these runs. They share the clusters, but take at least as long as the longest."""
+        runs_s = [self.expected_s(spec) for spec in specs]
+        return max([sum(runs_s) / self.clusters.limit, *runs_s])
+
+    def _unfinished_pass(self, progress: str, left: Sequence[RunSpec], other_s: float = 0.0) -> Limitation:
+        """Say which limit has kept the first pass on real clusters from its runs that are ``left``."""
+        bounds = self._bounds
+        if bounds.runs is not None and self._long_begun + len(left) > bounds.runs:
+            return self._lacks_runs(
+                progress, "--runs", math.ceil(PASS_MARGIN * (self._long_begun + len(left)))
+            )
+        return self._lacks_time(progress, PASS_MARGIN * self._runs_s(left) + other_s)
+
+    def _lacks_runs(self, progress: str, flag: str, runs: int) -> Limitation:
+        return Limitation(Kind.TOO_FEW_RUNS, f"{UNFINISHED}: {progress}", f"raise {flag} to {runs}")
+
+    def _lacks_time(self, progress: str, left_s: float) -> Limitation:
+        """Name the minutes that the first pass needs: the time so far, and ``left_s``."""
+        subject = f"{UNFINISHED}: {progress}"
+        if self._bounds.completes_first_pass:  # A failure or an interruption has ended it.
+            return Limitation(Kind.TOO_FEW_RUNS, subject)
         preparation_s = self._prepared.use.elapsed_s if self._prepared.use else self._prepared.trials.start_s
-        search_began = self._until - self._bounds.seconds
-        searched_s = time.monotonic() - search_began
-        return math.ceil((preparation_s + searched_s + left_s) / 60)
+        needed_s = preparation_s + time.monotonic() - self._began + left_s
+        remedy = f"omit --minutes, or {MORE_TIME}"
+        return Limitation(Kind.TOO_FEW_RUNS, subject, remedy, minutes=math.ceil(needed_s / 60))
 
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
         """Extend a run as far as the system needs and ``within_s`` allows."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -21,15 +21,16 @@ from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import long_run
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.recipe import Generated
-from harness.hunting.scheduling.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
+from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
 from harness.hunting.search_space.space import tried
 from harness.hunting.simulating import code_coverage, execute_short_runs
+from harness.limitations import Kind, Limitation
 from nemeses.aiming import aim
 
 BATCH_RUNS = 50
 """A batch has this many short runs."""
 RUNS_MIN = 2 * BATCH_RUNS
-"""A hunt with fewer short runs finishes its batches even if its time is up, so that it can give a verdict."""
+"""The first pass has this many runs, long or short. Until then, batches finish even if the time is up."""
 SERIES_RUNS_MAX = 100_000
 """A series has at most this many short runs."""
 SERIES_AT_ONCE = 8
@@ -226,6 +227,30 @@ class SimulatedScheduler(Scheduler):
         repeated_max = 1 if self._bounds.first else REPEATED_PER_KIND
         if self._short_failures[signature, is_wanted] <= repeated_max:
             self._mandatory_runs.append(self._planned(run, SHORT))
+
+    def _is_first_pass_over(self) -> bool:
+        return self.runs >= RUNS_MIN
+
+    def _first_pass_s(self) -> float:
+        return PLANNING_S
+
+    def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
+        # Such a run may be stuck in an invariant or a checker, and would have failed later.
+        if short := self.short.unknowns.get(execute_short_runs.ABORTED):
+            yield Limitation(Kind.NO_VERDICT, f"{short.why} (the short run with seed {short.seed})")
+        for run in runs:
+            if run.verdict == "unknown" and not run.undecided and not run.has_error:
+                yield Limitation(Kind.NO_VERDICT, f"{run.why} (see {run.folder})")
+        if not self._is_first_pass_over():
+            yield self._too_few_runs()
+
+    def _too_few_runs(self) -> Limitation:
+        progress = f"{self.runs} of its {RUNS_MIN} runs were made"
+        may_begin_more = self._has_short_runs_left() or self._long_is_due()
+        if may_begin_more or self.is_interrupted:
+            run_s = (self._short_s + self._long_s) / max(1, self.runs)
+            return self._lacks_time(progress, run_s * (RUNS_MIN - self.runs))
+        return self._lacks_runs(progress, "--short-runs" if self._short_max else "--runs", RUNS_MIN)
 
     def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:
         coverage = tried(self.space, runs, self.short)

@@ -1,4 +1,4 @@
-"""The one rule for faults that apply to a system, but that a hunt cannot inject: they make a pass weak.
+"""The one rule for faults that apply to a system, but that a hunt cannot inject: it cannot pass without them.
 
 A fault is *missing* if root, a package or a declaration would enable it. One that the user has left out, that cannot
 apply to the system, or that this environment can never inject is not.

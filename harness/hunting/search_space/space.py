@@ -532,7 +532,7 @@ def _unmet(space: SearchSpace, entries: Iterable[Entry]) -> Iterator[Limitation]
             )
 
 
-def _uninjected(space: SearchSpace, dropped: Mapping[str, str]) -> list[Limitation]:
+def uninjected(space: SearchSpace, dropped: Mapping[str, str]) -> list[Limitation]:
     """Return the one limitation for all faults that apply but could not be injected, if there are any."""
     unstartable = {
         name: FaultObstacle(why, (f"make the nodes start with {name} faults enabled",))
@@ -590,7 +590,7 @@ def tried(
         shapes=effective,
         leader_changes=sum(changes),
         unreached=[note.text for note in notes],
-        limitations=[*_uninjected(space, dropped), *notes],
+        limitations=[*uninjected(space, dropped), *notes],
         dropped=dict(dropped),
         short=short,
         by_workload=totals,

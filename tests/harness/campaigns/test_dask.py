@@ -83,7 +83,7 @@ def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any)
         cluster.scheduler_address,
     )
     hunted = call("hunt", "--nodes", "3", "-v", *flags)
-    assert hunted.code == 0, hunted
+    assert (hunted.code, mentions(hunted.out, "first pass", "--short-runs")) == (2, True), hunted
     assert "6 short runs: " in hunted.out
     assert "of the protocol's" in hunted.out
 

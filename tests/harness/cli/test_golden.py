@@ -137,6 +137,7 @@ def test_the_files_for_ci_name_a_run_by_its_id(call: Call) -> None:
         assert command in Path("kept/latest", name).read_text("utf-8")
 
 
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_hunt(call: Call) -> None:
     called = call(*HUNT.split(), "--nemesis", "partition")
     assert called.code == 0, called

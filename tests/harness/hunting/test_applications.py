@@ -16,6 +16,7 @@ from harness.hunting.scheduling.application_scheduler import ApplicationSchedule
 from harness.hunting.scheduling.scheduler import Bounds
 from harness.hunting.search_space.service_faults import aimed
 from harness.hunting.search_space.space import SearchSpace
+from harness.limitations import Effect, having
 from harness.planning.plan import make_plan
 from harness.planning.timeouts import allowance_s
 from splitbrain._api import spec_of
@@ -43,6 +44,10 @@ def space(unaimed, request):
 def scheduler_of(space, seconds, **bounds):
     progress = HuntProgress(space, Console(file=io.StringIO()), seconds)
     return ApplicationScheduler(Prepared(space), 1, Bounds(seconds, **bounds), progress)
+
+
+def undone(scheduler, *runs):
+    return having(scheduler.summary(list(runs), is_final=True).tried.limitations, Effect.INCONCLUSIVE)
 
 
 def end(scheduler, run, directory):
@@ -122,12 +127,12 @@ def test_an_unfinished_first_pass_says_how_long_it_needs(space, tmp_path):
     scheduler = scheduler_of(space, 100)
     end(scheduler, scheduler.first, tmp_path)
     assert scheduler.new_work(5) is None
-    unfinished = scheduler.coverage([], is_final=True).first_pass
-    assert 0 < unfinished.tried < unfinished.faults == space.first_pass
-    assert 2 < unfinished.needed_minutes <= 10
+    [unfinished] = undone(scheduler)
+    assert f"of its {space.first_pass} faults" in unfinished.subject
+    assert 2 < unfinished.minutes <= 15
     for _ in grouped(space, space.turns[: space.first_pass])[1:]:
         end(scheduler, scheduler.new_work(600), tmp_path)
-    assert scheduler.coverage([], is_final=True).first_pass is None
+    assert undone(scheduler) == []
 
 
 @pytest.mark.nightly_except("chain")
@@ -135,11 +140,19 @@ def test_a_failure_hides_an_unfinished_first_pass_only_if_it_stops_the_hunt(spac
     def after_failure(**bounds):
         scheduler = scheduler_of(space, 100, **bounds)
         scheduler.has_failed = True
-        return scheduler.coverage([], is_final=True).first_pass
+        job = Job(scheduler.first, "run", "run", "all")
+        return undone(scheduler, replace(blank(job), verdict="invalid"))
 
-    assert after_failure().tried < space.first_pass
-    assert after_failure(shrink_s=120).needed_minutes > after_failure().needed_minutes
-    assert after_failure(first=True) is None
+    assert after_failure(shrink_s=120)[0].minutes > after_failure()[0].minutes
+    assert after_failure(first=True) == []
+
+
+@pytest.mark.nightly_except("chain")
+def test_the_default_budget_grows_to_fit_the_first_pass(space, tmp_path):
+    scheduler = scheduler_of(space, 1, completes_first_pass=True)
+    for _ in grouped(space, space.turns[: space.first_pass]):
+        end(scheduler, scheduler.next(()), tmp_path)
+    assert undone(scheduler) == []
 
 
 def test_drivers_get_as_long_to_recover_as_checks(unaimed):

@@ -110,7 +110,10 @@ def test_the_faults_after_a_failure_get_another_run():
     waiting = []
     progress = first_pass.FirstPassProgress(SPACE, waiting)
     progress.begin(0)
-    progress.end(Mock(number=0, shapes={"kill:all": FaultEffects(1), "kill:leader": FaultEffects(unfired=1)}))
+    progress.end(
+        Mock(number=0, shapes={"kill:all": FaultEffects(1), "kill:leader": FaultEffects(unfired=1)}),
+        lambda *_: False,
+    )
     assert waiting[0] == PassRun("g-set", ("partition:isolated-leader", "kill:leader"))
     assert progress.tried == 1
 

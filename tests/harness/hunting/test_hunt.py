@@ -29,6 +29,7 @@ def newest(name: str) -> Path:
 
 
 @pytest.mark.nightly
+@pytest.mark.usefixtures("no_first_pass")
 def test_the_sound_build_passes_and_the_account_says_what_was_tried(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -147,10 +148,10 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
         "harness.hunting.scheduling.simulated_scheduler.SimulatedScheduler.new_work", interrupt
     )
     called = call("hunt", "--seed", "1", "--jobs", "1", "--runs", "5")
-    assert mentions(called.out, "interrupted", "1 run", "no failures")
+    assert mentions(called.out, "interrupted", "1 run", "inconclusive")
     state = read_state(newest("hunt-raft"))
     assert state is not None
-    assert (state.state, called.code) == ("finished", 0)
+    assert (state.state, called.code) == ("finished", 2)
     assert (newest("hunt-raft") / "report.html").is_file()
 
 
@@ -162,6 +163,7 @@ def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
+@pytest.mark.usefixtures("no_first_pass")
 def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     called = call("hunt", "--runs", "0", "--short-runs", "5", "--seed", "1", "--jobs", "1")
     assert called.code == 0, called
@@ -208,6 +210,7 @@ def test_a_hunt_rejects_unknown_names(call: Call, flag: str, value: str) -> None
 
 @pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
+@pytest.mark.usefixtures("no_first_pass")
 def test_the_outcome_of_a_hunt_counts_its_runs(tmp_path: Path) -> None:
     outcome = splitbrain.hunt(
         runs=6, seed=1, workload="register", nemesis=["partition"], nodes=3, store=tmp_path

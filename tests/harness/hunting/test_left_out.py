@@ -1,4 +1,4 @@
-"""The one rule for the faults that a hunt does not inject: when they make a pass weak, and when they are a note."""
+"""The one rule for the faults that a hunt does not inject: when they keep it from passing, and when not."""
 
 from __future__ import annotations
 

@@ -46,6 +46,7 @@ def test_every_run_keeps_the_users_clients_and_keys(runs):
     assert {(spec.clients(), spec.options["workload"]["key_skew"]) for spec in made} == {(5, 7)}
 
 
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_hunt_without_time_finishes_one_run(runs):
     assert len(runs("--minutes", "0.01")) == 1
 

@@ -19,6 +19,7 @@ SYSTEM = replace(RAFT, name="plain", requests=frozenset({"read", "write"}), memb
 HUNT = "hunt --system plain.py --workload register --runs 0 --short-runs 12 --seed 1 --jobs 1"
 
 
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_protocol_without_cas_is_hunted(call: Call) -> None:
     Path("plain.py").write_text(WITHOUT_CAS)
     called = call(*HUNT.split())

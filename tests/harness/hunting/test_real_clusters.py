@@ -213,9 +213,9 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_two_tries(
     side_by_side(monkeypatch)
     made = install(monkeypatch, judge)
     code, out = hunted(call, monkeypatch, "--runs", "40", *flags)
-    assert (code, len(tries), len(made)) == (0, 2, 40), out
+    assert (code, len(tries), len(made)) == (2, 2, 40), out
     assert ["init_timeout_s" in spec.options for spec in tries] == [False, True]
-    assert mentions(out, "not inject", "clock", "weak", "does not listen")
+    assert mentions(out, "not inject", "clock", "skip_faults=clock", "does not listen")
 
 
 def test_a_slow_first_start_does_not_switch_a_fault_type_off(

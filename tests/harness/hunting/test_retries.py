@@ -81,6 +81,7 @@ def test_an_outage_is_stored_and_repeated_first(call: Call, monkeypatch: pytest.
     assert mentions(out, "kill:all", "calibration", stored.name)
 
 
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_slow_cluster_corrects_the_recovery_time(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preparation_failure_retries, "_recovery_s", lambda *_: 31.0)
     side_by_side(monkeypatch)
@@ -103,6 +104,7 @@ def test_a_slow_cluster_that_loses_data_still_fails(call: Call, monkeypatch: pyt
 @pytest.mark.parametrize(
     ("is_proof", "verdict", "code"), [(False, "valid", 0), (True, "valid", 2), (False, "unknown", 2)]
 )
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_failure_that_stays_open_does_not_pass(
     call: Call, monkeypatch: pytest.MonkeyPatch, is_proof: bool, verdict: Verdict, code: int
 ) -> None:

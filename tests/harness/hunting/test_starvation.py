@@ -18,6 +18,7 @@ from tests.text import mentions
 @pytest.mark.parametrize(
     ("late_s", "rerun", "code"), [(1, "invalid", 1), (1, "valid", 0), (1, "unknown", 2), (999, "valid", 2)]
 )
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_failure_gets_its_rerun_past_the_budget_or_the_hunt_is_inconclusive(
     call, monkeypatch, late_s, rerun, code
 ):
@@ -39,6 +40,7 @@ def test_a_failure_gets_its_rerun_past_the_budget_or_the_hunt_is_inconclusive(
 @pytest.mark.parametrize(
     ("outage_s", "rerun", "code"), [(50, "valid", 2), (50, "invalid", 1), (7, "valid", 0)]
 )
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_passing_rerun_dismisses_only_a_short_outage_and_each_run_is_named(
     call, monkeypatch, outage_s, rerun, code
 ):

@@ -153,6 +153,7 @@ def test_an_invalid_group_is_rejected(fields):
 
 
 @pytest.mark.nightly
+@pytest.mark.usefixtures("no_first_pass")
 def test_a_hunt_of_a_grouped_system_gives_a_verdict(tmp_path):
     found = splitbrain.hunt(
         replace(shards.SYSTEM, tolerates=frozenset()), runs=12, shrink=False, store=tmp_path

@@ -39,7 +39,7 @@ def test_only_the_runs_that_name_it_fail(site: Path) -> None:
         check=False,
     )
     codes = [int(line.split()[1]) for line in done.stdout.splitlines() if line.startswith("exit ")]
-    assert codes == [0, 0, 254, 254, 254, 254], done.stderr
+    assert codes == [2, 0, 254, 254, 254, 254], done.stderr
     assert mentions(done.stdout, "bad-systems", "absent_library")
     warnings = [line for line in done.stderr.splitlines() if "warning" in line]
     assert mentions("\n".join(warnings), "bad-workloads", "bad-nemeses")

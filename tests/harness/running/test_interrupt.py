@@ -68,7 +68,7 @@ def test_an_interrupted_hunt_says_what_it_has_tried(tmp_path: Path) -> None:
     state = read_state(journal)
     assert state is not None
     assert state.state == "finished"
-    assert process.returncode == (0 if state.gate.passed else 2), "a run may be unknown"
+    assert process.returncode == 2
     assert (journal / "report.html").is_file()
 
 

@@ -111,9 +111,12 @@ class FirstPassProgress:
             self._waiting.insert(0, run)
         self._waiting[:] = [run for run in self._waiting if run.types.isdisjoint(dropped)]
 
-    def end(self, entry: Entry) -> None:
+    def end(self, entry: Entry, must_repeat: Callable[[Entry, Sequence[str]], bool]) -> None:
         """Note the end of any run. If it stopped after some of its faults, the others get a new run."""
         if (run := self._running.pop(entry.number, None)) is None:
+            return
+        if must_repeat(entry, run.faults):
+            self._waiting.append(run)
             return
         injected = {name for name, faults in entry.shapes.items() if faults.effective or faults.ineffective}
         left = tuple(name for name in run.faults if name not in injected)
