@@ -34,6 +34,7 @@ __all__ = [
     "VERDICT_CODES",
     "EarlyEndError",
     "HarnessError",
+    "HungClientError",
     "UsageError",
     "UserCodeError",
     "as_usage_error",
@@ -47,6 +48,14 @@ VERDICT_CODES = {"valid": OK, "invalid": INVALID, "unknown": UNKNOWN}
 
 class UserCodeError(UsageError):
     """An error in a client file or plug-in during a run. The history so far can still be checked."""
+
+
+class HungClientError(UserCodeError):
+    """A client has been hanging in its own code for ``seconds``."""
+
+    def __init__(self, message: str, seconds: float = 0.0) -> None:
+        super().__init__(message)
+        self.seconds = seconds
 
 
 class EarlyEndError(BaseException):

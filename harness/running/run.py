@@ -31,11 +31,11 @@ from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
-from harness.errors import EarlyEndError, HarnessError, UserCodeError
+from harness.errors import EarlyEndError, HarnessError, HungClientError, UserCodeError
 from harness.planning.checker_options import derived_options, options_of
 from harness.planning.environment import Cluster, Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
-from harness.planning.spec import RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from harness.running import phases
 from harness.running.clients.request_needs import RequestNeeds
 from harness.running.faults.nemesis_driver import Triggers
@@ -197,6 +197,7 @@ class Recording:
             has_containers = spec.traits.has_containers or spec.traits.has_remote_hosts
             self._meter = ResourceMeter(mark_of(folder), has_containers=has_containers)
         self._why_cut_short = ""
+        self._client_hung_ns: int | None = None
         """If the run ended early, this says why. Otherwise it is empty."""
         self._is_cut_off = False
         """This is true if a hang or a limit ended it."""
@@ -277,6 +278,8 @@ class Recording:
             ops = self._recorder.ops
             if not any(op.type == "ok" for op in ops):
                 raise UserCodeError(str(error)) from error
+            if isinstance(error, HungClientError):
+                self._client_hung_ns = ops[-1].time - int(error.seconds * SECOND)
             self._end_early(str(error))
         finally:
             if isinstance(trace, BytesIO):
@@ -337,6 +340,7 @@ class Recording:
             directory=self._directory,
             world=self._world,
             why_cut_short=self._why_cut_short,
+            client_hung_ns=self._client_hung_ns,
             had_storm=Storm.name in self._event_counter.kinds,
         )
         results = adjust(self._check(run), run)

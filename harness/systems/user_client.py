@@ -19,9 +19,10 @@ from contextlib import suppress
 from contextvars import Context
 from functools import cached_property, partial
 from queue import SimpleQueue
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from harness.eager import Handover
+from harness.systems import maintenance
 from harness.systems.optional_names import DICTS, is_placeholder
 from harness.systems.port import (
     ASKING,
@@ -107,6 +108,19 @@ class NoClient:
         pass
 
 
+class Serving(NamedTuple):
+    """A request of type ``kind``, which a client has had ``since`` this monotonic time."""
+
+    kind: str
+    since: float
+
+
+class ClientThread(threading.Thread):
+    """The thread of one of the user's ``Client`` objects."""
+
+    request: Serving | None = None
+
+
 class _Worker:
     """A thread with one of the user's ``Client`` objects, which it opens when a request needs it."""
 
@@ -115,7 +129,8 @@ class _Worker:
         self._unknown_errors = unknown_errors
         self._client: Any = None
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
-        threading.Thread(target=self._work, daemon=True).start()
+        self.thread = ClientThread(target=self._work, daemon=True)
+        self.thread.start()
 
     def submit(self, job: Callable[[], None]) -> None:
         self._jobs.put(job)
@@ -242,6 +257,7 @@ class ThreadedClient:
         self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unsure)
         self._idle: defaultdict[str | None, list[_Worker]] = defaultdict(list)
         """owner -> its idle workers. Those under None serve the requests without an owner"""
+        self._busy: set[_Worker] = set()
         self._slots = asyncio.Semaphore(THREADS)
         self._is_closed = False
 
@@ -259,11 +275,14 @@ class ThreadedClient:
 
         def finish(outcome: Outcome) -> None:
             self._slots.release()
+            self._busy.discard(worker)
             self._return_to_pool(worker, owner)
             done.give(outcome)
 
         def ask() -> None:
+            worker.thread.request = Serving(body["type"], time.monotonic())
             outcome = _outcome(worker.invoke, body)
+            worker.thread.request = None
             if self._port_check is not None:
                 outcome = outcome[0], self._port_check.explain(outcome[1])
             if self._is_closed:  # the event loop may be gone, and then ``finish`` is never called
@@ -272,11 +291,27 @@ class ThreadedClient:
             # This comes last, because the worker may then be idle, and ``close`` must find its thread running.
             exchange.put(partial(finish, outcome))
 
+        self._busy.add(worker)
         exchange.submit(worker, ask)
         result, error = await done
         if error is not None:
             raise error
         return cast("dict[str, Any]", result)
+
+    def overdue(self, seconds: float) -> list[ClientThread]:
+        """Return the threads that have had their request for this long, the oldest first.
+
+        Maintenance operations are left out, because they may take any time.
+        """
+        began_by = time.monotonic() - seconds
+        since = {
+            worker.thread: request.since
+            for worker in self._busy
+            if (request := worker.thread.request)
+            and request.since <= began_by
+            and request.kind != maintenance.RUN
+        }
+        return sorted(since, key=since.__getitem__)
 
     def _return_to_pool(self, worker: _Worker, owner: str | None) -> None:
         if worker.is_open and not self._is_closed:

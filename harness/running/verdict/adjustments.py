@@ -19,6 +19,7 @@ from harness.running.verdict.client_mistakes import with_type_hint
 from harness.running.verdict.definite_failures import with_failure_hint
 from harness.running.verdict.dropped_output import dropped_output
 from harness.running.verdict.durability_hints import with_durability_assumptions, with_restart_hint
+from harness.running.verdict.hung_client import without_outages_since
 from harness.running.verdict.startup_log_redaction import with_safe_examples
 from harness.running.verdict.storm_results import storm_results
 from harness.running.verdict.unused_versions import unused_versions
@@ -42,6 +43,8 @@ class CheckedRun(NamedTuple):
     """The environment returned these counters when the run ended."""
     why_cut_short: str
     """If an error in user code ended the run early, this says so. Otherwise it is empty."""
+    client_hung_ns: int | None
+    """If a client hung in its own code and so ended the run, it did from about this time on."""
     had_storm: bool
     """This is true if the simulator aborted the run because of a message storm."""
 
@@ -105,6 +108,12 @@ def _hint_at_assumed_promises(results: list[Result], run: CheckedRun) -> list[Re
     return with_assumptions(results, run.checker_options.get("assumed", ()), run.checker_names)
 
 
+def _drop_effects_of_hung_client(results: list[Result], run: CheckedRun) -> list[Result]:
+    if run.client_hung_ns is None:
+        return results
+    return [without_outages_since(result, run.client_hung_ns, run.ops) for result in results]
+
+
 def _prepend_early_end(results: list[Result], run: CheckedRun) -> list[Result]:
     if not run.why_cut_short:
         return results
@@ -134,6 +143,7 @@ ADJUSTMENTS = (
     _append_results_from_outside_the_history,
     # This is the most general hint, and an anomaly gets it only if it has none yet.
     _hint_at_assumed_promises,
+    _drop_effects_of_hung_client,
     # These two put their result in front, where it is read first. The storm comes last, because it drops anomalies
     # from all other results, including the appended ones.
     _prepend_early_end,
