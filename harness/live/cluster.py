@@ -29,7 +29,7 @@ from harness.live.links.recorded_network import RecordedNetwork
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Wires
-from harness.live.members import inner_crashes
+from harness.live.members import inner_crashes, log_limit
 from harness.live.members.clock_readings import Reading, error_of_clock
 from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.listener import Listener
@@ -185,8 +185,10 @@ class LiveCluster(LiveRuntime):
         self.files.on(LOG_FILE, self._date_logs)
         # A protocol's node has no children, and writes its exceptions to the trace itself.
         watched = [] if self.own else [member.runner for member in members]
-        self._inner_crashes = inner_crashes.InnerCrashes(watched, self.note)
+        self._log_limit = log_limit.LogLimit([member.runner for member in members])
+        self._inner_crashes = inner_crashes.InnerCrashes(watched, self.note, self._log_limit.keep_offset)
         self.files.on(LOG_FILE, self._inner_crashes.read_logs, inner_crashes.GAP_S)
+        self.files.on(LOG_FILE, partial(self._log_limit.trim, self._inner_crashes.scanned), log_limit.GAP_S)
         self._disk_events = disk_events.DiskEventReader(self.folders, hear)
         self.files.on(disk_events.FILE, self._disk_events.poll)
         self._control_id = 0
@@ -296,7 +298,12 @@ class LiveCluster(LiveRuntime):
             if runner.writes_log and note_size(runner.folder, runner.log_sizes):
                 member.channel.logged()
 
-    def write_log_times(self) -> None:
+    def fault_changed(self) -> None:
+        self._log_limit.keep_present()
+
+    def finish_logs(self) -> None:
+        """Cut the logs that are too long, and store the times of their lines. The nodes must have ended."""
+        self._log_limit.finish()
         for name, member in self._members.items():
             if sizes := member.runner.log_sizes:
                 with suppress(OSError):  # the folder of an interactive cluster may have been deleted
@@ -412,6 +419,7 @@ class LiveCluster(LiveRuntime):
         member = self._members[node]
         self._follower.ended(node)
         self._inner_crashes.read_log(node)
+        self._log_limit.keep_present()
         status = member.runner.exit_status
         # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
         # the node is being removed from the cluster.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -40,14 +40,16 @@ def run(
     """Open a cluster, run ``main`` on it, close it and return it. Exceptions from ``main`` propagate."""
 
     async def whole() -> LiveCluster:
-        async with opened(subject, folder, hear) as cluster:
+        async with AsyncExitStack() as leaving:
+            afterwards = leaving.enter_context(ExitStack())
+            cluster = await leaving.enter_async_context(opened(subject, folder, hear))
+            afterwards.callback(cluster.finish_logs)  # the logs of other hosts arrive last
             watching = asyncio.ensure_future(cluster.watch_logs())
             try:
                 await either(main(cluster), cluster.failed)
             finally:
                 watching.cancel()
                 await cluster.close()
-                cluster.write_log_times()
                 cluster.write_used()
         return cluster
 

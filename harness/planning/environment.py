@@ -63,6 +63,10 @@ class Cluster(FaultPort, Runtime, Protocol):
         """Note that a client has seen ``node`` acknowledge a write."""
         ...
 
+    def fault_changed(self) -> None:
+        """Note that a fault has begun or ended."""
+        ...
+
     def last_words(self, node: str) -> str:
         """Return the last non-blank line of the node's log, or "" if there is none."""
         ...

@@ -570,6 +570,9 @@ class SimCluster:
         with as_usage_error(ValueError):
             self._nodes[node].lie(kernel.Lie(*astuple(lie)))
 
+    def fault_changed(self) -> None:
+        """Do nothing, because simulated nodes have no logs to cut."""
+
     def wrote(self, node: str) -> None:
         """Note that a client has seen ``node`` acknowledge a write."""
         self._traps.writes += 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
@@ -12,6 +13,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.errors import UsageError
 from harness.storage.json_file import read_json
 from harness.storage.shrunk import FOLDER
 from harness.storage.stack_traces import stack_traces
@@ -22,6 +24,11 @@ LOG_FILE, TIMES_FILE, TEMPLATES_FILE = "stderr.log", "log-times.json", "log-temp
 BYTES_MAX, LINE_BYTES = 16 << 20, 2000
 """how much is read of all logs of a run, and of one line"""
 CHUNK = 1 << 20
+LIMIT_VARIABLE, LIMIT_MB = "SPLITBRAIN_NODE_LOG_MB", 16
+OMITTED = b"splitbrain: %d bytes were left out here; raise " + LIMIT_VARIABLE.encode() + b" to keep them\n"
+"""stands for a part that was cut out of a log"""
+REACHED = "splitbrain: reached changed statement "
+"""begins the lines from which a gate learns what code ran. They are never cut out"""
 ERROR_LEVEL = re.compile(
     rb'\b(?:ERROR|FATAL|PANIC|CRIT|panic:|E \|)|(?:level|"s")\W+(?:error|fatal|[EF]\b)|^[EF]\d{4} '
     rb"|\[(?:error|crit(?:ical)?|fatal|emerg(?:ency)?)\]"
@@ -53,6 +60,14 @@ class Templates(msgspec.Struct):
     verdict: str
     sign: str
     templates: set[str]
+
+
+def limit_bytes() -> int:
+    """Return how long a node's log may be. Raises UsageError."""
+    text = os.environ.get(LIMIT_VARIABLE, str(LIMIT_MB))
+    if not (text.isdecimal() and int(text)):
+        raise UsageError(f"{LIMIT_VARIABLE}: expected a positive whole number of megabytes, got {text!r}")
+    return int(text) << 20
 
 
 def log_files(folder: Path) -> dict[str, Path]:
@@ -117,8 +132,13 @@ def errors_before(logged: Iterable[LogLine], time: int) -> set[str]:
 
 
 def is_read_whole(folder: Path) -> bool:
+    """Return whether ``lines`` yields all that the nodes have logged."""
     files = log_files(folder).values()
-    return all(path.stat().st_size <= BYTES_MAX // len(files) for path in files)
+    return all(path.stat().st_size <= BYTES_MAX // len(files) and not _was_cut(path) for path in files)
+
+
+def _was_cut(log: Path) -> bool:
+    return OMITTED.partition(b"%d")[2] in log.read_bytes()
 
 
 def record_templates(campaign: Path, run: str, system: str, verdict: str, sign: str) -> None:

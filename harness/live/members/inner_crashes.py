@@ -38,32 +38,32 @@ class _Log:
 
     def __init__(self, runner: Runner) -> None:
         self.runner = runner
-        self._read = 0
+        self.read = 0
         self._last_size = 0
 
     def reports(self, *, is_complete: bool) -> list[tuple[int, CrashReport]]:
-        """Return the new reports with their times. Unless the log ``is_complete``, its latest lines wait."""
+        """Return the new reports with their offsets. Unless the log ``is_complete``, its latest lines wait."""
         if self.runner.writes_log:
             note_size(self.runner.folder, self.runner.log_sizes)
         found: list[tuple[int, CrashReport]] = []
         with suppress(OSError), (self.runner.folder / LOG_FILE).open("rb") as file:
             size = file.seek(0, 2)
-            if size < self._read:  # the node has emptied it
-                self._read = self._last_size = 0
+            if size < self.read:  # the node has emptied it
+                self.read = self._last_size = 0
             limit = size if is_complete else self._last_size
             self._last_size = size
-            while (length := min(CHUNK_BYTES, limit - self._read)) > 0:
-                file.seek(self._read)
+            while (length := min(CHUNK_BYTES, limit - self.read)) > 0:
+                file.seek(self.read)
                 text = file.read(length + REPORT_BYTES)
                 stop = text.rfind(b"\n", 0, length) + 1
                 if not stop and not (is_complete or length == CHUNK_BYTES):
                     break  # the line has not ended yet
                 stop = stop or length
-                found += [(self._time_of(self._read + at), one) for at, one in crash_reports(text, stop)]
-                self._read += stop
+                found += [(self.read + at, one) for at, one in crash_reports(text, stop)]
+                self.read += stop
         return found
 
-    def _time_of(self, offset: int) -> int:
+    def time_of(self, offset: int) -> int:
         sizes = self.runner.log_sizes
         sample = bisect_right(sizes, offset, key=lambda pair: pair[1])
         return sizes[sample][0] if sample < len(sizes) else time.monotonic_ns()
@@ -74,11 +74,14 @@ def _children_of(runner: Runner) -> list[int]:
 
 
 class InnerCrashes:
-    """Watches the nodes of these ``runners`` from ``open`` to ``close``."""
+    """Watches the nodes of these ``runners`` from ``open`` to ``close``. ``keep`` gets the place of each report."""
 
-    def __init__(self, runners: Sequence[Runner], note: Note) -> None:
+    def __init__(
+        self, runners: Sequence[Runner], note: Note, keep: Callable[[str, int], None] = lambda *_: None
+    ) -> None:
         self._logs = {runner.name: _Log(runner) for runner in runners}
         self._note = note
+        self._keep = keep
         self._children = ChildCrashes()
         self._polling: child_polling.ChildPolling | None = None
         self._noted: set[tuple[str, int, str, bool]] = set()
@@ -100,8 +103,12 @@ class InnerCrashes:
 
     def read_log(self, node: str, *, is_complete: bool = True) -> None:
         log = self._logs.get(node)
-        for time_ns, report in () if log is None else log.reports(is_complete=is_complete):
-            self._record(node, time_ns, report)
+        for offset, report in () if log is None else log.reports(is_complete=is_complete):
+            self._record(node, offset, report)
+
+    def scanned(self, node: str) -> int | None:
+        """Return how many bytes of a node's log have been read; None if it is not watched."""
+        return self._logs[node].read if node in self._logs else None
 
     async def close(self) -> None:
         """Record what has happened so far. What the nodes do while the run is being torn down does not count."""
@@ -113,12 +120,14 @@ class InnerCrashes:
         self._logs.clear()
         self._polling = None
 
-    def _record(self, node: str, time_ns: int, report: CrashReport) -> None:
+    def _record(self, node: str, offset: int, report: CrashReport) -> None:
         """Of a flood of like reports, one for each second is recorded."""
+        time_ns = self._logs[node].time_of(offset)
         likeness = (node, time_ns // SECOND, report.signal, report.exits)
         if likeness in self._noted:
             return
         self._noted.add(likeness)
+        self._keep(node, offset)
         redactor = Redactor([self._logs[node].runner.folder.parents[1]], public=self._logs)
         line = redactor.text(report.line.decode(errors="replace").strip())[:LINE_MAX]
         known = {"line": line, "signal": report.signal, "exits": report.exits}

@@ -539,4 +539,5 @@ class NemesisDriver:
 
     def _note(self, fault: Fault, value: dict[str, Any]) -> Op:
         """Record a step of a fault in the history."""
+        self._cluster.fault_changed()
         return self._ledger.nemesis(self._runtime.now(), fault.family, value)

@@ -17,10 +17,9 @@ from msgspec.structs import replace
 from harness.gating.simulated.coverage import unexecuted_statements
 from harness.gating.versions.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
-from harness.storage.logs import LOG_FILE
+from harness.storage.logs import LOG_FILE, REACHED
 
-PREFIX = "splitbrain: reached changed statement "
-ANNOUNCEMENT = re.compile(rf"{PREFIX}(\d+)".encode())
+ANNOUNCEMENT = re.compile(rf"{REACHED}(\d+)".encode())
 SEEN = '__import__("sys").__dict__'
 
 
@@ -82,7 +81,7 @@ def _first_executed(node: ast.AST) -> ast.stmt | ast.expr | None:
 def _insertions(node: ast.stmt | ast.expr, number: int) -> Iterator[tuple[int, int, str]]:
     """Yield the line, column and text of what marks a node. The mark is an expression that is always true."""
     key = f'"_splitbrain_{number}"'
-    write = rf'__import__("os").write(2, b"{PREFIX}%d\n" % {number})'  # a traceback's copy announces nothing
+    write = rf'__import__("os").write(2, b"{REACHED}%d\n" % {number})'  # a traceback's copy announces nothing
     mark = f"({key} in {SEEN} or {SEEN}.setdefault({key}, {write}))"
     if isinstance(node, ast.stmt):
         yield node.lineno, node.col_offset, f"{mark}; "
