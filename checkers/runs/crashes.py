@@ -99,6 +99,8 @@ class Crash(msgspec.Struct):
     """The ``events`` of one crash, in order."""
 
     events: list[TraceEvent]
+    had_started: bool
+    """whether the node had finished its start"""
     is_survived: bool = False
     """whether the node ran again afterwards"""
 
@@ -164,25 +166,31 @@ class Crashes:
         self._are_all_supervised = PANICS_MAX.value_in(options) == earlier.SUPERVISED
         self._latest: dict[str, Crash] = {}
         """node -> the crash that its next event may belong to"""
+        self._started: set[str] = set()
         self._since_start: dict[str, list[Crash]] = {}
 
     def observe(self, event: TraceEvent) -> None:
         """Take an event of one of the ``KINDS``."""
         latest = self._latest.pop(event.node, None)
+        had_started = event.node in self._started
+        if event.kind != INNER_CRASH:
+            self._started.discard(event.node)
         if event.kind == "started":
+            self._started.add(event.node)
             for crash in self._since_start.pop(event.node, ()):
                 crash.is_survived = True
         if not _shows_crash(event):
             return
         if latest is None or event.time - latest.time > SAME_CRASH_NS:
-            latest = Crash([])
+            latest = Crash([], had_started)
             self.all.append(latest)
             self._since_start.setdefault(event.node, []).append(latest)
         latest.events.append(event)
         if event.kind == INNER_CRASH:
             self._latest[event.node] = latest
         gravity = _gravity(event)
-        if gravity is Gravity.SEGFAULT or (gravity is Gravity.EXCEPTION and not self._is_promised):
+        is_segfault = gravity is Gravity.SEGFAULT and had_started
+        if is_segfault or (gravity is Gravity.EXCEPTION and not self._is_promised):
             self.has_certain_failure = True
 
     def excuse(self, crash: Crash, faults: Sequence[Fault]) -> Excuse | None:
@@ -190,7 +198,7 @@ class Crashes:
         gravity = crash.gravity
         if gravity is Gravity.EXIT and self._was_starting(crash):
             return Excuse.STARTING
-        if gravity not in (Gravity.EXCEPTION, Gravity.SEGFAULT) and disabling_faults(crash, faults):
+        if any(_may_cause(fault, crash) for fault in disabling_faults(crash, faults)):
             return Excuse.DISK_OR_RESOURCE
         is_near_fault = any(_covers(fault, crash.time, self._aftermath_ns) for fault in faults)
         if gravity is Gravity.EXIT and is_near_fault and self._is_supervised(crash):
@@ -237,6 +245,13 @@ def disabling_faults(crash: Crash, faults: Sequence[Fault]) -> list[Fault]:
         if fault.since <= crash.time
         if _covers(fault, crash.time, REACTION_NS) or is_of_host or _has_left_damage(fault, crash.node)
     ]
+
+
+def _may_cause(fault: Fault, crash: Crash) -> bool:
+    """Linux itself sends SIGSEGV to a program that it cannot load within a memory limit."""
+    if crash.gravity is Gravity.SEGFAULT:
+        return fault.kind == "resource:memory" and not crash.had_started
+    return crash.gravity is not Gravity.EXCEPTION
 
 
 def damage_of(fault: Fault, node: str) -> Mapping[str, Any]:

@@ -48,7 +48,7 @@ FATAL_SIGNAL = tuple(
         rb"^\S+: line \d+: +\d+ (%s)\b" % _DESCRIBED,  # bash
         rb"^Fatal Python error: (%s)\b" % _DESCRIBED,
         rb"^# +(%s) \(0x\w+\) at pc=" % _ANY,  # the JVM
-        rb"^(SIGSEGV|SIGBUS): [a-z ]+$",  # Go, in C code
+        rb"^(?=SIG)(%s): [a-z -]+$" % _ANY,  # Go, in C code
         rb"^==\d+==ERROR: \w+Sanitizer: (SEGV)\b",
     )
 )

@@ -129,6 +129,14 @@ def test_that_excuse_covers_only_the_node_and_the_time_of_the_fault(ops, at_ms, 
     assert types(checked(ABORT, at_ms=at_ms, ops=ops)) == found
 
 
+@pytest.mark.parametrize(
+    ("before", "shape", "found"),
+    [("killed", "memory", []), ("started", "memory", ["crash"]), ("killed", "slow-cpu", ["crash"])],
+)
+def test_a_program_may_fail_to_load_under_a_memory_limit(before, shape, found):
+    assert types(checked((before, {}), SEGFAULT, ops=fault("resource", shape=shape))) == found
+
+
 @pytest.mark.parametrize(("ops", "found"), [(fault("disk"), []), (fault("power-loss"), ["panic"])])
 def test_a_protocol_finds_a_corrupt_log_only_after_a_disk_fault(ops, found):
     corrupt = "panic", {"why": "bad checksum", "cause": "corrupt-log"}
@@ -178,7 +186,8 @@ def test_a_slow_machine_excuses_no_crash():
 @pytest.mark.parametrize(("crash", "is_certain"), [(SEGFAULT, True), (EXCEPTION, True), (ABORT, False)])
 def test_a_run_may_stop_only_for_what_no_fault_can_excuse(crash, is_certain):
     online = Startup()
-    online.observe_trace(*trace(("n0", *crash, 5000)))
+    for event in trace(("n0", "started", {}), ("n0", *crash, 5000)):
+        online.observe_trace(event)
     assert online.violated() == is_certain
 
 

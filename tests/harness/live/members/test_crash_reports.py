@@ -34,6 +34,7 @@ def reports(text):
         (f"panic: no quorum\n{GO_STACK}", "no quorum", ""),
         (f"fatal error: concurrent map writes\n{GO_STACK}", "map writes", ""),  # data
         (f"panic: runtime error\n[signal SIGSEGV: segmentation violation]\n{GO_STACK}", "runtime", "SIGSEGV"),
+        ("SIGABRT: abort\nPC=0x7f m=0 sigcode=0", "abort", "SIGABRT"),
         ("db: tree.c:12: split: Assertion `n > 0' failed.", "n > 0", ""),
         ("[71] PANIC:  could not write to file", "PANIC", ""),  # data
         ("LOG:  server process (PID 7) was terminated by signal 11: Segmentation fault", "PID 7", "SIGSEGV"),
@@ -79,6 +80,7 @@ def test_an_exception_in_a_main_function_is_an_ordinary_exit(text):
         "LOG:  archiver process (PID 7) was terminated by signal 3: Quit",
         "# Background saving terminated by signal 10",  # data
         "worker 7 exited on signal 64",
+        "SIGQUIT: quit",
         "worker 7 exited with 11",
         "[ERROR] Worker (pid:7) was sent SIGABRT!",
         "installed a handler for SIGSEGV (Segmentation fault)",  # data
