@@ -35,14 +35,11 @@ class _Meta(msgspec.Struct):
     names: list[int | str]
     strings: list[str]
     others: list[str]
-    origin: dict[str, Any] = {}
 
 
-def save(history: History, path: Path | BinaryIO, origin: dict[str, Any] | None = None) -> None:
-    """Write a history to an .npz file. ``origin`` is metadata about its source, which ``load_origin`` reads back."""
-    meta = _Meta(
-        FORMAT, history.fs, history.names, history.strings, [str(n) for n in history.others], origin or {}
-    )
+def save(history: History, path: Path | BinaryIO) -> None:
+    """Write a history to an .npz file."""
+    meta = _Meta(FORMAT, history.fs, history.names, history.strings, [str(n) for n in history.others])
     arrays: dict[str, npt.NDArray[Any]] = {
         "meta": np.frombuffer(msgspec.json.encode(meta), np.uint8),
         **{name: _narrow(getattr(history, name)) for name in PLAIN_COLUMNS},
@@ -68,20 +65,6 @@ def _narrow(array: npt.NDArray[Any]) -> npt.NDArray[Any]:
     return array
 
 
-def load(path: Path) -> History:
-    """Read a history from an .npz file. Raises MalformedHistoryError or OSError."""
-    return _loaded(path)[0]
-
-
-def load_origin(path: Path) -> dict[str, Any]:
-    """Read only the ``origin`` metadata that was passed to ``save``. Raises MalformedHistoryError or OSError."""
-    try:
-        with np.load(path, allow_pickle=False) as file:
-            return _meta(file["meta"]).origin
-    except _BROKEN as e:
-        raise MalformedHistoryError(f"{path}: not a columnar history: {_line(e)}") from e
-
-
 _BROKEN = (
     zipfile.BadZipFile,
     zlib.error,
@@ -98,7 +81,8 @@ _BROKEN = (
 """the exceptions that zipfile, numpy and msgspec raise for a damaged archive"""
 
 
-def _loaded(path: Path) -> tuple[History, dict[str, Any]]:
+def load(path: Path) -> History:
+    """Read a history from an .npz file. Raises MalformedHistoryError or OSError."""
     try:
         with path.open("rb") as raw:
             if raw.read(2) != b"PK":
@@ -134,7 +118,7 @@ def _loaded(path: Path) -> tuple[History, dict[str, Any]]:
     if wrong:
         raise MalformedHistoryError(f"{path}: not a columnar history: {wrong}")
     _merge_equal_integers(history)
-    return history, meta.origin
+    return history
 
 
 def _merge_equal_integers(history: History) -> None:
@@ -221,4 +205,4 @@ def _wrong_pool(pool: Column, columns: list[Column]) -> str:
     return ""
 
 
-__all__ = ["ENDING", "FORMAT", "load", "load_origin", "save"]
+__all__ = ["ENDING", "FORMAT", "load", "save"]

@@ -19,6 +19,7 @@ from checkers.declarations import Topic
 from checkers.formats import Meant
 from checkers.history import MalformedHistoryError, Op
 from checkers.honest_trace import HonestTrace
+from checkers.large_values import with_values_cut
 from checkers.lost_disks import checked, inputs
 from checkers.rechecks import Checked, settle
 from checkers.record import Checker, Record, TraceEvent
@@ -170,7 +171,7 @@ class _Check:
             ]
             if request.model is None and model is not None and inference.is_unwritten(fitted):
                 return [Result("unknown", names[0], why=UNWRITTEN)]
-            return results
+            return list(map(with_values_cut, results))
 
         if self.of_run:  # its clients recorded what its checkers read
             options = run_folder.early_end_options(_folder(request.history), ops) | options

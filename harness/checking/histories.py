@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 from checkers import formats
 from checkers.history import MalformedHistoryError
 from harness.errors import UsageError, refused_file
-from harness.storage.history_cache import HISTORY, TWIN, read_run
 from harness.storage.store import followed
 
 if TYPE_CHECKING:
     from checkers.columns import History
 
+HISTORY, COLUMNS = "history.jsonl", "history.npz"
 FORMATS = (formats.AUTO, *formats.NAMES)
 
 OTHER_TOOLS_FILES = ("history.edn", "history.txt", "jepsen.log", "operations.json")
@@ -42,15 +42,12 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
         if history.is_dir() and not (path := history / HISTORY).exists():
             path = history if any(history.glob(ETCD_REPORT_GLOB)) else _file_in(history, form)
         ours = path != history and path.name == HISTORY
-        if ours and form == "columns":
-            path = history / TWIN
+        if ours and form == "columns":  # runs had a columnar copy before 0.10.0
+            form = formats.AUTO
         with ExitStack() as stack:
             reader = cache(lambda: stack.enter_context(formats.reader(path, form)))
-            is_cached = ours and form == formats.AUTO
-            yield (
-                path,
-                lambda meant: read_run(history) if is_cached and meant == formats.OURS else reader()(meant),
-            )
+            is_known = ours and form == formats.AUTO
+            yield path, lambda meant: _own(path) if is_known and meant == formats.OURS else reader()(meant)
     except OSError as e:
         raise refused_file(path, e, "the path of a history") from e
     except MalformedHistoryError as e:
@@ -59,9 +56,15 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
         raise UsageError(f"check: --option {e}") from e
 
 
+def _own(path: Path) -> History:
+    from checkers.formats import jsonl  # noqa: PLC0415 (not every command needs arrays)
+
+    return jsonl.read(path)
+
+
 def _file_in(directory: Path, form: str) -> Path:
     """Return the history in a directory, which may be compressed. Raises UsageError if there is none."""
-    names = (TWIN,) if form == "columns" else (HISTORY, *OTHER_TOOLS_FILES)
+    names = (COLUMNS,) if form == "columns" else (HISTORY, *OTHER_TOOLS_FILES)
     for name in names:
         for ending in ("", *COMPRESSED):
             if (path := directory / f"{name}{ending}").is_file():

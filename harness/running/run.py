@@ -50,7 +50,6 @@ from harness.running.verdict.cut_off_runs import cut_off_options, without_livene
 from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, online_checkers
 from harness.running.verdict.storm_results import halted_results
-from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
@@ -130,7 +129,6 @@ def _execute_here(
     recording = Recording(planned, directory)
     results = recording.make_and_check(on_progress)
     checking_began = recording.ended
-    write_cache(directory)
     summary = {
         **recording.summary(results),
         "run_s": round(checking_began - started, 3),

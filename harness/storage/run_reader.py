@@ -13,13 +13,13 @@ import numpy as np
 
 from checkers import history
 from checkers.columns import History
+from checkers.formats import jsonl
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.planning.traits import Traits, traits_of
-from harness.storage.history_cache import read_run
 from nemeses.phrases import mapping
 
 
@@ -108,7 +108,7 @@ def _history(path: Path, notes: list[str]) -> History:
         )
         return History.from_ops(())
     try:
-        return read_run(path.parent)
+        return jsonl.read(path)
     except history.MalformedHistoryError:
         pass  # fall back to reading line by line, up to the first malformed one
     try:

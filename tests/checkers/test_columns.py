@@ -33,11 +33,10 @@ def test_ops_come_back_as_they_were(ops: list[Op]) -> None:
 def test_a_file_gives_them_back_and_is_the_same_each_time(ops: list[Op]) -> None:
     with tempfile.TemporaryDirectory() as folder:
         one, two = Path(folder, "one.npz"), Path(folder, "two.npz")
-        npz.save(History.from_ops(ops), one, {"made": "here"})
-        npz.save(History.from_ops(ops), two, {"made": "here"})
+        npz.save(History.from_ops(ops), one)
+        npz.save(History.from_ops(ops), two)
         assert one.read_bytes() == two.read_bytes()
         assert list(npz.load(one)) == ops
-        assert npz.load_origin(one) == {"made": "here"}
 
 
 @given(st.lists(VALUES, max_size=12))

@@ -50,7 +50,6 @@ from harness.spec import RunSpec
 from harness.spent import Limits
 from harness.systems.port import Adapter, Client, Place, RefusedError
 from harness.systems.streams import Connections
-from harness.twin import write_twin
 from nemeses.draws import Draws
 from nemeses.family import HONESTY, REACHABLE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault

@@ -37,7 +37,6 @@ from harness.planning.spec import RunSpec
 from harness.running.faults.crash_point_counts import tally_file
 from harness.running.recording.resource_use import Use, reaped_cpu_s
 from harness.storage import node_data
-from harness.storage.history_cache import TWIN
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
 
@@ -251,7 +250,7 @@ def _whole_use(outcome: Outcome, children_cpu_s: float) -> Use | None:
 def _delete_large_files(spec: RunSpec, directory: Path) -> None:
     """Delete the large files of a valid run. Only a simulated run loses its history, which a replay can restore."""
     if spec.simulated:
-        for name in (*DROPPED, TWIN):  # These are the history, the trace and the history's cache.
+        for name in DROPPED:  # These are the history and the trace.
             (directory / name).unlink(missing_ok=True)
     else:
         (directory / MESSAGES_FILE).unlink(missing_ok=True)

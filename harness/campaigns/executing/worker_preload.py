@@ -3,8 +3,6 @@
 import jinja2  # noqa: F401
 import numpy.ma  # noqa: F401 (numpy imports it at the first call of `unique`)
 
-import checkers.formats.jsonl
-import checkers.npz  # noqa: F401
 import harness.live.third_party.processes
 import harness.report
 import harness.running.run  # noqa: F401

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.large_values import FIELD_BYTES, with_fields_cut
 from harness.live.links.stdio_network import Latency, Network
 from harness.live.links.wires import Wire
 from harness.planning.random_streams import Streams
@@ -86,6 +87,8 @@ class RecordedNetwork(Network):
                 body = decode(line).body
             except ValueError, RecursionError, msgspec.MsgspecError:
                 body = {"type": "unreadable", "line": line[:200].decode(errors="replace")}
+            if kind == kinds.REPLY and len(line) > FIELD_BYTES:  # the history has it whole
+                body = with_fields_cut(body)
             type_ = str(body.pop("type", ""))
             yield Activity(
                 time_ns=max(0, time - origin_ns),

@@ -13,6 +13,7 @@ from checkers import registry as checkers
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.history import Op
 from checkers.honest_trace import ByzantineFilter, liars
+from checkers.large_values import with_values_cut
 from checkers.lost_disks import checked
 from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
@@ -142,7 +143,7 @@ def result_of(name: str, check: Callable[[], Result]) -> Result:
     Any other exception is a bug in the checker, and becomes a HarnessError.
     """
     try:
-        return vacuous(check())
+        return with_values_cut(vacuous(check()))
     except ValueError as error:
         return Result(
             "unknown", name, why=f"could not check this history: {one_line(str(error))}", reason=UNREADABLE

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import subprocess
 import sys
@@ -12,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from checkers import npz
+from checkers.formats import jsonl
 from checkers.linearizability.checker import Linearizability
-from harness.storage.history_cache import CACHE, read_run
 from tests.checkers.formats.samples import BARE, register, samples, texts, transactions, written
 from tests.command_line import Call, refused
 
@@ -106,59 +105,14 @@ def run(call: Call) -> Path:
     return Path("store/latest").resolve()
 
 
-def test_a_run_has_a_columnar_cache_that_says_the_same(call: Call) -> None:
+def test_a_run_keeps_its_history_once_and_the_copy_of_an_earlier_release_still_opens(call: Call) -> None:
     folder = run(call)
-    lines = list(read_run(folder))
-    assert list(npz.load(folder / CACHE)) == lines
-    (folder / CACHE).unlink()
-    assert list(read_run(folder)) == lines
-    assert CACHE not in call("replay", str(folder)).out
-
-
-@pytest.mark.nightly
-def test_the_cache_of_one_seed_is_the_same_file(call: Call) -> None:
-    assert (run(call) / CACHE).read_bytes() == (run(call) / CACHE).read_bytes()
-
-
-def test_a_cache_is_read_instead_of_the_lines(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    folder = run(call)
-
-    def none(path: Path) -> None:
-        pytest.fail(f"{path} was parsed")
-
-    monkeypatch.setattr("checkers.formats.jsonl.read", none)
+    assert [path.name for path in folder.glob("history*")] == ["history.jsonl"]
+    assert call("export", str(folder), "--format", "columns", "-o", str(folder / "history.npz")).code == 0
+    assert list(npz.load(folder / "history.npz")) == list(jsonl.read(folder / "history.jsonl"))
+    assert call("check", str(folder), "--format", "columns").code == 0
+    (folder / "history.npz").write_bytes(b"PK")
     assert call("check", str(folder)).code == 0
-
-
-def test_a_stale_cache_is_never_believed(call: Call) -> None:
-    folder = run(call)
-    path = folder / "history.jsonl"
-    before = path.read_bytes()
-    read = next(
-        op for op in read_run(folder) if op.type == "ok" and op.f == "read" and isinstance(op.value, int)
-    )
-    lines = before.splitlines(keepends=True)
-    old = b'"value":%d' % read.value
-    lines[read.index] = lines[read.index].replace(old, b'"value":' + b"7" * len(str(read.value)))
-    assert len(b"".join(lines)) == len(before)
-    assert b"".join(lines) != before or read.value in (7, 77, 777)
-    stamp = path.stat()
-    path.write_bytes(b"".join(lines))
-    os.utime(path, ns=(stamp.st_atime_ns, stamp.st_mtime_ns))
-    assert read_run(folder)[read.index].value != read.value or read.value in (7, 77, 777)
-    path.write_bytes(before[: before.index(b"\n") + 1])
-    assert len(read_run(folder)) == 1
-    path.unlink()
-    refused(call("check", str(folder)), "history.jsonl", "no history")
-
-
-@pytest.mark.nightly_except("PK")
-@pytest.mark.parametrize("damage", [b"", b"PK", b"nonsense"])
-def test_a_damaged_cache_says_nothing(call: Call, damage: bytes) -> None:
-    folder = run(call)
-    lines = list(read_run(folder))
-    (folder / CACHE).write_bytes(damage)
-    assert list(read_run(folder)) == lines
 
 
 @pytest.mark.parametrize(
