@@ -651,9 +651,7 @@ class CampaignRunner:
             seeds=_seed_range(self._seeds()),
             digest=self.digest,
             code=judgement.code,
-            gate=StoredGate(
-                judgement.passed, judgement.lines, judgement.codes, judgement.runs, judgement.weak
-            ),
+            gate=StoredGate(judgement.passed, judgement.lines, judgement.codes, judgement.runs),
             figures=totals,
             hunts=expected_failure_results(runs),
             runs=runs,

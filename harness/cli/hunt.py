@@ -155,6 +155,7 @@ def _say_result(result: HuntResult) -> None:
     elif code == INVALID:  # What was left untested says nothing about a failure, but more may be hiding.
         kinds = (Kind.UNCONFIRMED, Kind.STARVED, Kind.TOO_FEW_RUNS)
         say_lines(brief_lines(one for one in limitations if one.kind in kinds), "yellow")
+        say_lines(display.unrepeated(runs, tried.short), "bold")
     else:
         say_lines(brief_lines(one for one in limitations if one.text not in outcome), "yellow")
         say(f"coverage: {display.coverage(tried)}")

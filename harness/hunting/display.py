@@ -46,6 +46,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
     )
     summary = [
         *verdict_lines(entries, reached, together=together),
+        *unrepeated(entries, reached.short),
         f"coverage: {', '.join(counts)}",
         *([reached.points.summary] if reached.points else []),
         *([short.points_summary] if short.points_summary else []),
@@ -72,6 +73,16 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
         counts = [both]
     late = {entry.sign for entry in entries if entry.is_liveness}
     return [*counts, *_kinds(long, short, late)]
+
+
+def unrepeated(entries: Sequence[Entry], short: ShortRuns | None) -> list[str]:
+    """Describe the failures of short runs that no stored run shows, as when the protocol is not deterministic."""
+    shown = {signature for entry in entries for signature in entry.anomalies}
+    return [
+        f"a short run failed, but no repetition showed that ({example})"
+        for signature, example in (short.examples if short else {}).items()
+        if signature not in shown
+    ]
 
 
 def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:

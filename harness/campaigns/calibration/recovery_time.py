@@ -25,6 +25,7 @@ from harness.planning.guest import natively
 from harness.planning.plan import Plan, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from harness.running.verdict.storm_results import has_hung
 from nemeses.fault import Fault
 
 FAULT_MS = 8_000
@@ -237,7 +238,10 @@ def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
         return _longest_gap_s(results), None
     retry = msgspec.structs.replace(spec, quiet=subject.spec.quiet)
     failure = ObservedFailure(
-        why=one_line(f"during calibration, {why(results, 'invalid')}"), spec=retry, results=results
+        why=one_line(f"during calibration, {why(results, 'invalid')}"),
+        spec=retry,
+        results=results,
+        is_proof=has_hung(results),
     )
     return _longest_gap_s(results), failure
 

@@ -82,11 +82,6 @@ class Judgement(msgspec.Struct):
     def conclusion(self) -> Conclusion:
         return conclude(self.code, self.lines, self.codes, self.runs)
 
-    @property
-    def weak(self) -> list[str]:
-        """A campaign has no weak pass."""
-        return []
-
 
 class _Checklist:
     """Collects the criteria that have been checked, in the parallel lists that a ``Judgement`` has."""

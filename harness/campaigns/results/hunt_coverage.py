@@ -37,6 +37,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     ``telling`` counts the runs in which a fault took effect and a write was acknowledged. ``messages`` counts what
     was sent of each type, ``points`` the faults at each message point, and ``recipes`` the runs of each recipe.
     ``settings`` counts the runs in which each of the protocol's settings differed from its default.
+    ``examples`` has, for each of the ``failures``, the seed and the explanation of its first run.
     """
 
     valid: int = 0
@@ -54,6 +55,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     recipes: dict[str, int] = {}
     by_workload: dict[str, WorkloadTotals] = {}
     settings: dict[str, int] = {}
+    examples: dict[str, str] = {}
 
     @property
     def unvaried(self) -> list[str]:
@@ -102,6 +104,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("failures", "workloads", "shapes", "messages", "points", "recipes", "settings"):
             add_counts(getattr(self, name), getattr(other, name))
+        self.examples = other.examples | self.examples
         self.dense = self.recipes.get("dense", 0)
         add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():

@@ -44,6 +44,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import with_groups
 from harness.running.recording.resource_use import ResourceMeter, Use
 from harness.running.run import Recording
+from harness.running.verdict.storm_results import has_hung
 from nemeses import registry as nemeses
 from nodes.systems import SYSTEMS
 from splitbrain_loader import UserFileError
@@ -336,7 +337,9 @@ def _simulate_trial(
         return [], []  # the hunt's own runs report any other error, including a subclass of UsageError
     if merge(results) == "invalid":
         text = one_line(f"in the trial of {workload} without faults, {failure_in_words(results, 'invalid')}")
-        failures[workload] = ObservedFailure(why=text, spec=spec, history=recording.history, results=results)
+        failures[workload] = ObservedFailure(
+            why=text, spec=spec, history=recording.history, results=results, is_proof=has_hung(results)
+        )
     return recording.history, results
 
 

@@ -17,6 +17,7 @@ from harness.campaigns.defining.campaign import Limits
 from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals, add_totals
+from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signatures
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
@@ -176,6 +177,7 @@ def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | No
     add_totals(totals.by_workload, {spec.workload: run})
     if signature is not None:
         add_counts(totals.failures, {signature: 1})
+        totals.examples.setdefault(signature, f"seed {spec.seed}: {why(results, 'invalid').strip()}")
     elif doubt is not None:
         totals.count_unknown(doubt[0], Reason(1, spec.seed, doubt[1]))
         return None

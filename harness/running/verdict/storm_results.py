@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from checkers.history import Op
+from checkers.liveness.hang import Hang
 from checkers.liveness.storm import Storm
 from checkers.record import Record, TraceEvent
 from checkers.result import Anomaly, Result
@@ -16,6 +17,10 @@ from checkers.stepwise import Stepwise
 def storm_results(results: Sequence[Result], record: Record) -> list[Result]:
     """Return the results for a run that was aborted by a message storm."""
     return halted_results(Storm(), results, record)
+
+
+def has_hung(results: Sequence[Result]) -> bool:
+    return any(result.checker == Hang.name and result.verdict == "invalid" for result in results)
 
 
 def halted_results(checker: Stepwise, results: Sequence[Result], record: Record) -> list[Result]:

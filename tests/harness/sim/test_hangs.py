@@ -121,3 +121,10 @@ def test_a_hunt_finds_a_hang(monkeypatch, tmp_path):
     outcome = splitbrain.hunt("raft", runs=100, shrink=False, store=tmp_path)
     assert outcome.signs == ["hang:hang"]
     assert mentions(outcome.diagnosis, "n1", "while count >= 0")
+
+
+@pytest.mark.usefixtures("no_code_coverage")
+def test_a_hunt_names_a_hang_that_does_not_recur(call, monkeypatch):
+    at_n1(monkeypatch, once(spins))
+    called = call("hunt", "--runs=0", "--short-runs=3", "--seed=1", "--jobs=1", "--workload=register")
+    assert (called.code, mentions(called.out, "n1 hung", "test_hangs.py")) == (1, True), called
