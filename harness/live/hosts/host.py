@@ -41,6 +41,7 @@ from harness.live.remote.port import (
 )
 from harness.live.remote.ssh import SshRemote
 from harness.live.signing_keys import SIGNING_KEYS
+from harness.storage import logs
 
 FREE_KB_MIN = 50_000
 PYTHON_MIN = (3, 11)
@@ -297,7 +298,7 @@ class Machine:
         """
         place = f"{self.run}/{node}"
         end = "" if before is None else f"end {before.pid} {before.start} || exit 1\n"
-        supervisor = self.supervisor("start", place, incarnation, *arguments)
+        supervisor = self.supervisor("start", place, incarnation, logs.limit_bytes(), *arguments)
         done = self.remote.run(
             f"{LIVING}\n{end}mkdir -p {quote(place)}/data || exit 1\n"
             f"PYTHONPATH={quote(self.packages)} PYTHONDONTWRITEBYTECODE=1 exec {supervisor}",

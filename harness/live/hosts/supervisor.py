@@ -2,12 +2,12 @@
 
 The host's Python runs this script, which imports nothing from the project:
 
-    supervisor.py start FOLDER INCARNATION COMMAND...   prints the node's pid and start time, or why it did not start
-    supervisor.py follow FOLDER INCARNATION OFFSET      streams events until the node exits or stdin closes
+    supervisor.py start FOLDER INCARNATION LIMIT COMMAND...   prints the node's pid and start time, or why it failed
+    supervisor.py follow FOLDER INCARNATION OFFSET            streams events until the node exits or stdin closes
 
 ``start`` is idempotent per INCARNATION (the node's start count). A detached process waits for the node to exit. Each
 incarnation has three files in FOLDER: ``claim`` (prevents a second start), ``pid`` (pid and start time) and ``exit``
-(exit status).
+(exit status). That process also writes the node's log, and cuts out its middle whenever it exceeds LIMIT bytes.
 
 ``follow`` prints these lines:
 
@@ -27,6 +27,7 @@ import os
 import select
 import subprocess
 import sys
+import threading
 import time
 
 POLL_S = 0.005
@@ -35,6 +36,9 @@ UNKNOWN_S = 1.0
 """if a node has ended and its supervisor writes no exit status for this long, the status counts as unknown"""
 WORDS_BYTES = 4096
 CHUNK = 1 << 18
+DRAIN_S = 0.5
+"""how long the log is still read after a node has ended, if its children keep it open"""
+OMITTED = b"splitbrain: further bytes were left out here; raise SPLITBRAIN_NODE_LOG_MB to keep them\n"
 
 
 def start_time(pid: int) -> str:
@@ -62,7 +66,7 @@ def write(path: str, text: str) -> None:
     os.rename(path + ".new", path)  # noqa: PTH104
 
 
-def start(folder: str, incarnation: str, command: list[str]) -> int:
+def start(folder: str, incarnation: str, limit: int, command: list[str]) -> int:
     try:
         os.close(os.open(f"{folder}/claim-{incarnation}", os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
     except FileExistsError:
@@ -72,7 +76,7 @@ def start(folder: str, incarnation: str, command: list[str]) -> int:
         if child == 0:
             os.setsid()
             if os.fork() == 0:
-                supervise(folder, incarnation, command)
+                supervise(folder, incarnation, limit, command)
             os._exit(0)
         os.waitpid(child, 0)
     deadline = time.monotonic() + PATIENCE_S
@@ -90,21 +94,40 @@ def start(folder: str, incarnation: str, command: list[str]) -> int:
     return 1
 
 
-def supervise(folder: str, incarnation: str, command: list[str]) -> None:
+def copy_log(pipe: int, path: str, limit: int) -> None:
+    """Append what arrives on a pipe to a log, of which the first eighth and the last quarter of ``limit`` stay."""
+    with open(path, "a+b", buffering=0) as log:  # noqa: PTH123
+        while data := os.read(pipe, CHUNK):
+            try:
+                log.write(data)
+                if (size := log.tell()) > limit:
+                    beginning = os.pread(log.fileno(), limit // 8, 0)
+                    end = os.pread(log.fileno(), limit // 4, size - limit // 4)
+                    log.truncate(beginning.rfind(b"\n") + 1 or len(beginning))
+                    log.write(OMITTED + end[end.find(b"\n", 0, -1) + 1 :])
+            except OSError:  # the disk is full, but the node must not wait for that
+                continue
+
+
+def supervise(folder: str, incarnation: str, limit: int, command: list[str]) -> None:
     """Start the node and wait for its end."""
     nothing = os.open("/dev/null", os.O_RDWR)
     for fd in (0, 1, 2):
         os.dup2(nothing, fd)
+    pipe, log = os.pipe()
     try:
-        with open(f"{folder}/stderr.log", "ab") as log:  # noqa: PTH123
-            node = subprocess.Popen(
-                command, stdin=nothing, stdout=nothing, stderr=log, cwd=folder, start_new_session=True
-            )
+        node = subprocess.Popen(
+            command, stdin=nothing, stdout=nothing, stderr=log, cwd=folder, start_new_session=True
+        )
     except OSError as e:
         write(f"{folder}/failed-{incarnation}", f"{command[0]}: {e.strerror}")
         return
+    os.close(log)
+    copying = threading.Thread(target=copy_log, args=(pipe, f"{folder}/stderr.log", limit), daemon=True)
+    copying.start()
     write(f"{folder}/pid-{incarnation}", f"{node.pid} {start_time(node.pid)}")
     status = node.wait()
+    copying.join(DRAIN_S)
     write(f"{folder}/exit-{incarnation}", str(status))
 
 
@@ -185,7 +208,7 @@ class Follower:
 def main() -> int:
     what, folder, incarnation, *rest = sys.argv[1:]
     if what == "start":
-        return start(folder, incarnation, rest)
+        return start(folder, incarnation, int(rest[0]), rest[1:])
     follower = Follower(folder, incarnation, int(rest[0]))
     while follower.commands() and follower.poll():
         pass

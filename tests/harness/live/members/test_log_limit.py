@@ -1,12 +1,15 @@
 """A long log keeps its beginning, its end, and the lines around faults and crashes."""
 
 import re
+import subprocess
+import sys
 import time
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from harness.live.hosts import supervisor
 from harness.live.members.log_limit import LogLimit
 from harness.live.node_logs import note_size
 from harness.storage import logs
@@ -139,3 +142,20 @@ def test_a_wrong_limit_is_named(call, monkeypatch, value):
     done = call("test")
     assert done.code == 254
     assert mentions(done.err, logs.LIMIT_VARIABLE, value)
+
+
+def test_a_log_on_another_host_is_bounded_there(tmp_path):
+    node = "import sys; sys.stderr.writelines('%099d\\n' % number for number in range(50_000))"
+    start = [sys.executable, supervisor.__file__, "start", tmp_path, "1", str(MB)]
+    subprocess.run([*start, sys.executable, "-c", node], check=True)
+    follow = [sys.executable, supervisor.__file__, "follow", tmp_path, "1", "0"]
+    with subprocess.Popen(follow, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as follower:
+        follower.stdin.write(b"g")
+        follower.stdin.flush()
+        follower.stdout.read()
+    text = (tmp_path / logs.LOG_FILE).read_bytes()
+    assert len(text) <= MB
+    beginning, end = ([int(line) for line in part.split()] for part in text.split(supervisor.OMITTED))
+    assert beginning == list(range(len(beginning))) != []
+    assert end == list(range(50_000 - len(end), 50_000)) != []
+    assert logs.OMITTED.endswith(supervisor.OMITTED.partition(b"further")[2])
