@@ -159,7 +159,14 @@ runs:
           # sudo drops the job's variables, and sudo-rs does even with -E. A pipe keeps secrets off all command lines.
           gate=(sudo perl -0e '/(.*?)=(.*)\0/s and $ENV{$1} = $2 while <STDIN>; exec @ARGV or die "$ARGV[0]: $!"' "${gate[@]}")
         fi
-        echo "directory=$PWD" >> "$GITHUB_OUTPUT"
+        store=${SPLITBRAIN_STORE:-store}
+        for i in "${!args[@]}"; do
+          case ${args[i]} in
+            --store) store=${args[i + 1]:-$store} ;;
+            --store=*) store=${args[i]#*=} ;;
+          esac
+        done
+        echo "store=$store" >> "$GITHUB_OUTPUT"
         set -m  # or the gate and its nodes would ignore SIGINT
         "${gate[@]}" < <([ "$GATE_ROOT" != true ] || env -0) &
         pid=$!
@@ -168,23 +175,24 @@ runs:
         trap stop INT TERM
         code=0
         wait "$pid" || code=$?
-        [ ! -f summary.md ] || cat summary.md >> "$GITHUB_STEP_SUMMARY"
         exit "$code"
-    - name: Pack the nodes' data, whose names an artifact may not accept
-      if: always() && steps.gate.outputs.directory != ''
+    - id: export
+      name: Copy the results without secrets, and show the summary
+      if: always() && steps.gate.outputs.store != ''
       shell: bash
       working-directory: ./${{ inputs.working-directory }}
+      env:
+        GATE_COMMAND: ${{ steps.install.outputs.splitbrain }}
+        GATE_STORE: ${{ steps.gate.outputs.store }}
       run: |
-        [ -d store ] || exit 0
-        find store -path '*/nodes/*/data' -prune -print0 | tar -cSf store/node-data.tar --null -T - || true
+        artifact=$(mktemp -d "$RUNNER_TEMP/splitbrain-artifact.XXXXXX")
+        echo "directory=$artifact" >> "$GITHUB_OUTPUT"
+        code=0
+        "$GATE_COMMAND" export --artifact "$artifact" --store "$GATE_STORE" --include junit.xml --include summary.md || code=$?
+        [ ! -f "$artifact/summary.md" ] || cat "$artifact/summary.md" >> "$GITHUB_STEP_SUMMARY"
+        exit "$code"
     - uses: actions/upload-artifact@v6
-      if: always() && steps.gate.outputs.directory != ''
+      if: always() && steps.export.outputs.directory != ''
       with:
         name: ${{ steps.source.outputs.artifact }}
-        path: |
-          ${{ steps.gate.outputs.directory }}/junit.xml
-          ${{ steps.gate.outputs.directory }}/summary.md
-          ${{ steps.gate.outputs.directory }}/store/
-          !${{ steps.gate.outputs.directory }}/store/**/latest
-          !${{ steps.gate.outputs.directory }}/store/**/nodes/*/data
-          !${{ steps.gate.outputs.directory }}/store/**/*[":<>|*?]*
+        path: ${{ steps.export.outputs.directory }}

@@ -21,13 +21,12 @@ jobs:
           cache: pip
           cache-dependency-path: requirements.lock
       - run: make gate BASE="origin/$GITHUB_BASE_REF" FLAGS="--junit junit.xml --summary summary.md"
-      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always() && hashFiles('summary.md') != ''
+      - run: .venv/bin/splitbrain export --artifact "$RUNNER_TEMP/artifact" --include junit.xml --include summary.md
+        if: always()
+      - run: cat "$RUNNER_TEMP/artifact/summary.md" >> "$GITHUB_STEP_SUMMARY" || true
+        if: always()
       - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: gate
-          path: |
-            junit.xml
-            store/
-            !store/**/latest
+          path: ${{ runner.temp }}/artifact

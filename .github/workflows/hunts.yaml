@@ -24,12 +24,12 @@ jobs:
           cache-dependency-path: requirements.lock
       - run: make setup
       - run: .venv/bin/splitbrain hunt --system ${{ matrix.system }} --minutes 30
-      - run: cat store/latest/summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always() && hashFiles('store/**/summary.md') != ''
+      - run: .venv/bin/splitbrain export --artifact "$RUNNER_TEMP/artifact"
+        if: always()
+      - run: cat "$RUNNER_TEMP"/artifact/store/*/*/summary.md >> "$GITHUB_STEP_SUMMARY" || true
+        if: always()
       - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: hunt-${{ matrix.system }}
-          path: |
-            store/
-            !store/**/latest
+          path: ${{ runner.temp }}/artifact

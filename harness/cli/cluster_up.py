@@ -23,6 +23,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.traits import traits_of
+from harness.storage.store import create_root
 from nodes.systems import SYSTEMS
 
 if TYPE_CHECKING:
@@ -100,6 +101,7 @@ def up(
     spec = resolve(_given(fields), PYTHON, "cluster up")
     warn_of_unused([spec], sut)
     _remove_ended_legacy_cluster(name, spec.env, store)
+    create_root(store)
     cluster = supervised(name, store)
     cluster.up(spec)
     started = cluster.ask("status").nodes

@@ -1,10 +1,11 @@
-"""``splitbrain export``: writes a history for other checkers, or a bug report with its reproduction."""
+"""``splitbrain export``: writes a history for other checkers, a bug report, or a copy of the store for CI."""
 
 from __future__ import annotations
 
 import sys
 from io import BytesIO
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -14,16 +15,15 @@ from harness.checking import histories
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, say_error
 from harness.cli.latest import latest_run
 from harness.errors import UsageError, nearest, refused_file
-from harness.storage.store import Store, write_atomic
+from harness.storage.store import Store, require_store, write_atomic
 from splitbrain_io.printable import printable
 
 if TYPE_CHECKING:
-    from harness.storage.secret_scan import Suspect
+    from checkers.columns import History
 
 FORMATS = ("edn", "elle-json", "porcupine", "jsonl", "columns")
 
-SUSPECTS, SHOWN_MAX = "suspects.txt", 20
-"""the file that lists every possible secret in the archive, and how many the console shows"""
+HISTORY = "history.jsonl"
 
 _MODULES = {"porcupine": "porcupine-kv"}
 """format -> name of its writer, where the two differ"""
@@ -35,8 +35,8 @@ def register(app: typer.Typer) -> None:
 
 def export(
     history: Annotated[
-        Path, typer.Argument(help="History file, run id or directory, or `latest`.", metavar="HISTORY")
-    ],
+        Path | None, typer.Argument(help="History file, run id or directory, or `latest`.", metavar="HISTORY")
+    ] = None,
     format: Annotated[  # noqa: A002
         str | None, typer.Option(help=f"Output format: {', '.join(FORMATS)}.", metavar="NAME")
     ] = None,
@@ -54,9 +54,30 @@ def export(
         bool,
         typer.Option("--issue", help="Write a failed run as Markdown, with an archive that reproduces it."),
     ] = False,
+    artifact: Annotated[
+        Path | None,
+        typer.Option(
+            help="Copy the store without its secrets into this new directory, for CI to upload.",
+            metavar="DIR",
+        ),
+    ] = None,
+    include: Annotated[
+        list[Path] | None,
+        typer.Option(help="With --artifact: also copy this file, if it exists; repeatable.", metavar="FILE"),
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Convert a history to another format and return 0. Raises UsageError if the format cannot express it."""
+    """Write something for others to read, without secrets, and return 0. Raises UsageError."""
+    if artifact is not None:
+        if history or format or output or issue or from_ != "auto":
+            raise UsageError(
+                "export: --artifact copies the whole store; expected only --store and --include with it"
+            )
+        return _export_artifact(open_store(store), include or [], artifact)
+    if include:
+        raise UsageError("export: --include requires --artifact")
+    if history is None:
+        raise UsageError("export: expected a HISTORY, such as `latest`, or --artifact DIR")
     if issue == (format is not None) or (issue and from_ != "auto"):
         raise UsageError("export: expected either --issue, or --format NAME with an optional --from")
     if format is None:
@@ -67,9 +88,10 @@ def export(
         raise UsageError(f"export: --from: unknown format {from_!r}{nearest(from_, histories.FORMATS)}")
     if output is None and format == "columns":
         raise UsageError("export: --format columns writes a binary file; specify its path with -o FILE")
-    path, found = histories.load(latest_run(history, "history.jsonl", store) or history, from_)
+    path, found = histories.load(latest_run(history, HISTORY, store) or history, from_)
     name = _MODULES.get(format, format)
     try:
+        found = _without_secrets(found, path.parent)
         if output is None and sys.stdout.isatty():
             shown = BytesIO()
             formats.write(found, shown, name)
@@ -96,8 +118,39 @@ def export(
     return 0
 
 
-def _described(suspect: Suspect) -> str:
-    return printable(f"{suspect.file}:{suspect.line}: a possible secret was kept ({suspect.kind})")
+def _without_secrets(history: History, run: Path) -> History:
+    """Give each secret in a history a placeholder of its own, so that checkers can still tell values apart."""
+    from harness.storage.publishing import Publisher, fingerprints_of  # noqa: PLC0415 (slow to import)
+    from harness.storage.redaction import Redactor  # noqa: PLC0415
+
+    formats.write(history, written := BytesIO(), "jsonl")
+    text = written.getvalue().decode()
+    publisher = Publisher(Redactor([], is_reversible=True), fingerprints_of(run))
+    publisher.study(HISTORY, text)
+    redacted = publisher.redacted(HISTORY, text)
+    if redacted == text:
+        return history
+    say_error("secrets in the history were replaced by placeholders")
+    with TemporaryDirectory() as scratch:
+        path = Path(scratch, HISTORY)
+        path.write_text(redacted, "utf-8")
+        return formats.read(path, "jsonl")
+
+
+def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
+    from harness.storage.artifact import Artifact  # noqa: PLC0415 (only --artifact needs it)
+
+    try:
+        artifact = Artifact(store.root, others)
+        artifact.write(output)
+    except OSError as e:
+        raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
+    if artifact.foreign:
+        require_store(store.root)
+    for path in artifact.unreadable:
+        say(printable(f"Left out {path}: it cannot be read."), "yellow")
+    say(f"artifact: {output}, with {artifact.copied:,} files; secrets were removed from {artifact.changed:,}")
+    return 0
 
 
 def _export_issue(run: str, store: Store, output: Path | None) -> int:
@@ -109,6 +162,10 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
 
     folder = run_folder(store.find(run), store)
     output = output or folder / "issue"
+    if (output / MARKDOWN).exists() and not (output / ARCHIVE).exists():
+        raise UsageError(
+            f"export: {output / MARKDOWN} exists, and is from no export; name another directory with -o"
+        )
     failure = issue.failure(folder.resolve())
     spec, made_by = load_spec(failure.run.folder)
     try:
@@ -117,20 +174,12 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
         text = issue.markdown(failure, archive)
         output.mkdir(parents=True, exist_ok=True)
         packed = archive.packed(text)
-        suspects = archive.suspects(packed)
         write_atomic(output / ARCHIVE, packed)
         write_atomic(output / MARKDOWN, text)
-        (output / SUSPECTS).unlink(missing_ok=True)
-        if suspects:
-            write_atomic(output / SUSPECTS, "".join(f"{_described(one)}\n" for one in suspects))
     except OSError as e:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
     for line in (*archive.notes, *archive.warnings):
         say(line, "yellow")
-    for suspect in suspects[:SHOWN_MAX]:
-        say(f"Check {_described(suspect)}", "yellow")
-    if len(suspects) > SHOWN_MAX:
-        say(f"Check {len(suspects) - SHOWN_MAX:,} more; all are in {output / SUSPECTS}", "yellow")
     say(f"issue: {output / MARKDOWN}")
     say(f"archive: {output / ARCHIVE}, with {', '.join(archive.listing()) or 'no files of yours'}")
     say("read both before you publish them: a secret that looks like ordinary text cannot be recognized")

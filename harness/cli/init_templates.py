@@ -126,23 +126,16 @@ INSTALLED = "./splitbrain/splitbrain-0.10.0-py3-none-any.whl"
 def publishing(artifact: str) -> str:
     """Return the last steps of a workflow, which show the summary and upload the reports."""
     return f"""\
-      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always() && hashFiles('summary.md') != ''
-      - name: Pack the nodes' data, whose names an artifact may not accept
+      - name: Copy the results without secrets
         if: always()
-        run: |
-          [ -d store ] || exit 0
-          find store -path '*/nodes/*/data' -prune -print0 | tar -cSf store/node-data.tar --null -T - || true
+        run: splitbrain export --artifact "$RUNNER_TEMP/artifact" --include junit.xml --include summary.md
+      - run: cat "$RUNNER_TEMP/artifact/summary.md" >> "$GITHUB_STEP_SUMMARY" || true
+        if: always()
       - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: {artifact}
-          path: |
-            junit.xml
-            store/
-            !store/**/latest
-            !store/**/nodes/*/data
-            !store/**/*[":<>|*?]*
+          path: ${{{{ runner.temp }}}}/artifact
 """
 
 

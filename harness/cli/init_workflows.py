@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -30,9 +29,6 @@ def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[st
 
 
 def _run_in(workflow: str, directory: str) -> str:
-    """Make a workflow's commands run in a directory. The paths of actions and expressions start at the root."""
+    """Make a workflow's commands run in a directory."""
     defaults = f"defaults:\n  run:\n    working-directory: {json.dumps(directory, ensure_ascii=False)}\n"
-    quoted = directory.replace("'", "''")
-    workflow = workflow.replace("\njobs:\n", f"\n{defaults}jobs:\n")
-    workflow = workflow.replace("hashFiles('", f"hashFiles('{quoted}/")
-    return re.sub(r"(?m)^ +!?(?=junit\.xml$|store/)", lambda indent: f"{indent[0]}{directory}/", workflow)
+    return workflow.replace("\njobs:\n", f"\n{defaults}jobs:\n")

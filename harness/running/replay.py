@@ -24,6 +24,7 @@ from harness.planning.spec import EnvName, RunSpec, known
 from harness.planning.traits import traits_of
 from harness.storage import guest_file, node_data, provenance
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
+from harness.storage.supplied_secrets import Redacted, read_redacted
 from harness.user_input import decode, load_yaml
 from nemeses.schedule import Schedule
 
@@ -240,6 +241,7 @@ def compare(folder: Path, again: Path, result: Replayed) -> None:
     replay.
     """
     sums = read_sums(folder)
+    unredacted = {name: value for name, value in (read_redacted(folder) or Redacted()).sums.items() if value}
     for name in COMPARED:
         kept = (folder / name).is_file()
         known = file_sha256(folder / name) if kept else sums.get(name, "")
@@ -250,7 +252,7 @@ def compare(folder: Path, again: Path, result: Replayed) -> None:
                 f"{folder / name}: the file is missing and {SUMS_FILE} has no checksum for it, so there is "
                 "nothing to compare"
             )
-        if known == result.sums[name]:
+        if result.sums[name] in (known, unredacted.get(name, known)):
             if not kept:
                 shutil.copyfile(again / name, folder / name)
                 result.restored.append(name)

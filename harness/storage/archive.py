@@ -13,37 +13,40 @@ from collections.abc import Iterable
 from contextlib import suppress
 from hashlib import sha256
 from io import BytesIO
-from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
 from harness.planning.spec import RunSpec
-from harness.storage import logs, secret_scan
-from harness.storage.credentials import Credential, credentials
+from harness.storage import logs
 from harness.storage.launch import read_launches
 from harness.storage.provenance import local_objects, recorded_test
-from harness.storage.redaction import COMMON, RANDOM, Redactor, recorded_secrets, secrets_among
-from harness.storage.replacer import Replacer
+from harness.storage.publishing import Publisher, fingerprints_of
+from harness.storage.redaction import COMMON, Redactor, secrets_among, spelled_credentials
+from harness.storage.replacer import Replacer, spliced
 from harness.storage.run_reader import Run
-from harness.storage.secret_scan import Suspect
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, file_sha256
 from harness.storage.user_files import UserFiles, absolute
 from harness.systems.compose.project import SUFFIXES
 from nemeses.phrases import mapping
 from splitbrain_io.text_files import as_text
-from splitbrain_loader import instructions
 
 ARCHIVE, MARKDOWN, TOP = "reproduction.tar.gz", "issue.md", "reproduction"
 OLD_VERSION = "old"
 """the directory beside ``project`` with the version from which a Compose stack is upgraded"""
-CONFIG_SUFFIXES = ("", *SUFFIXES, ".conf", ".cnf", ".cfg", ".ini", ".properties", ".sh")
-"""files in which a value without quotes is a literal"""
 MARGIN = 8192
 """how much is dropped of a line that a log's limit has cut"""
 KEY_END = re.compile(r"-----END [A-Z ]{0,30}PRIVATE KEY[A-Z ]{0,30}-----")
 LOG_BYTES, LISTED_MAX, MTIME = 4 << 20, 12, 946684800
+
+
+class _Excerpt(NamedTuple):
+    """A log, or a part of a long one."""
+
+    text: str
+    is_preceded: bool
+    is_followed: bool
 
 
 class Archive:
@@ -54,7 +57,6 @@ class Archive:
     """
 
     def __init__(self, run: Run, spec: RunSpec, failed_at: int | None = None) -> None:
-        self._failed_at = failed_at
         self._test = recorded_test(run.made_by)
         self.files = files = UserFiles(spec, self._test.file if self._test else None)
         self.local_objects = local_objects(spec)
@@ -63,7 +65,6 @@ class Archive:
         self.notes: list[str] = []
         self.warnings: list[str] = []
         self.members: dict[str, bytes] = {}
-        self._kept: list[Suspect] = []
         self._executable: set[str] = set()
         self.launches = read_launches(run.folder)
         here = Path.cwd()
@@ -89,12 +90,17 @@ class Archive:
         texts = {path: text for path, data in files.found.items() if (text := _decoded(data)) is not None}
         described = run.folder / RUN_FILE
         records = _records(run.folder)
-        self.redactor.learn(value for text in records.values() for value in recorded_secrets(text))
-        dummies = self._find_secrets({**texts, described: described.read_text("utf-8")}, described)
-        self._with_dummies = Replacer(dummies)
+        excerpts = {node: _excerpt(path, failed_at) for node, path in logs.log_files(run.folder).items()}
+        self._publisher = Publisher(self.redactor, fingerprints_of(run.folder))
+        for name, text in (*records.items(), *((logs.LOG_FILE, log.text) for log in excerpts.values())):
+            self._publisher.study(name, text)
+        self._dummies = self._find_secrets({**texts, described: described.read_text("utf-8")})
+        self._with_dummies = Replacer(dict(self._dummies))
         for path, data in files.found.items():
             self._add_file(path, data, texts.get(path))
         self._add_run(run, records)
+        for node, log in excerpts.items():
+            self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self._redacted_log(node, log).encode()
         self.notes += [f"Left out {self._name(path)}: {why}." for path, why in files.left_out.items()]
         if self.local_objects and self._test is None:
             self.notes.append(
@@ -157,39 +163,34 @@ class Archive:
     def _member(self, path: Path) -> str:
         return os.path.normpath(f"project/{self._name(path)}")
 
-    def suspects(self, packed: bytes) -> list[Suspect]:
-        """Return the lines of the packed archive that may still hold a secret, in order."""
-        return sorted({*self._kept, *secret_scan.suspects(packed)})
-
-    def _find_secrets(self, texts: dict[Path, str], described: Path) -> dict[str, str]:
+    def _find_secrets(self, texts: dict[Path, str]) -> dict[str, str]:
         """Map secret values to dummies. One value gets one dummy in all files, so that they still agree."""
+        for path, text in texts.items():
+            self._publisher.study(path.name, text, is_source=path.name != RUN_FILE)
         secrets = [v for v in secrets_among(self.redactor.variables).values() if not COMMON.fullmatch(v)]
-        literals = {path: _literals(path, text) for path, text in texts.items()}
-        counts = Counter(one.value for found in literals.values() for one in found)
+        literals = [one for path, text in texts.items() for one in spelled_credentials(path.name, text)]
+        counts = Counter(one.value for one in literals)
         finder = Replacer(dict.fromkeys(counts, ""))
         uses = Counter(value for text in texts.values() for _, value in finder.find(text))
-        for one in chain.from_iterable(literals.values()):
-            is_only_that = len(one.value) > 5 and counts[one.value] == uses[one.value]
-            if (RANDOM.fullmatch(one.value) and not one.value.isdigit()) or (
-                one.is_password and is_only_that
-            ):
-                secrets.append(one.value)
-        self.redactor.learn(secrets)
-        dummies = {value: _dummy(value, number) for number, value in enumerate(dict.fromkeys(secrets), 1)}
-        for path, found in literals.items():
-            if path != described:  # it is written anew, with other line numbers
-                self._note_kept(
-                    self._member(path), texts[path], (one for one in found if one.value not in dummies)
-                )
-        return dummies
+        secrets += [
+            one.value
+            for one in literals
+            if one.is_password and len(one.value) > 5 and counts[one.value] == uses[one.value]
+        ]
+        return {value: _dummy(value, number) for number, value in enumerate(dict.fromkeys(secrets), 1)}
 
-    def _note_kept(self, member: str, text: str, kept: Iterable[Credential]) -> None:
-        line = 1
-        position = 0
-        for one in kept:
-            line += text.count("\n", position, one.start)
-            position = one.start
-            self._kept.append(Suspect(member, line, "Password" if one.is_password else "Token"))
+    def _without_passwords(self, name: str, text: str) -> str:
+        """Replace the passwords that are also ordinary words, but only where they are named as passwords."""
+        edits = []
+        for value, start, is_password, _ in spelled_credentials(name, text):
+            if is_password and value not in self._dummies.values():
+                dummy = self._dummies.setdefault(value, _dummy(value, len(self._dummies) + 1))
+                edits.append((start, value, dummy))
+        if edits:
+            self.notes.append(
+                f"Check {name}: a password became a dummy, but the same word was kept elsewhere."
+            )
+        return spliced(text, edits)
 
     def _portable(self, text: str, start: Path) -> str:
         """Replace secrets by dummies, paths in the project by ones relative to ``start``, and programs by names."""
@@ -204,6 +205,10 @@ class Archive:
                 text = _with_path(text, path, relative if relative.startswith(".") else f"./{relative}")
         return _with_path(text, Path.home(), "~") if len(Path.home().parts) > 2 else text
 
+    def _source(self, path: Path, text: str) -> str:
+        portable = self._portable(text, path.parent if path.suffix in SUFFIXES else self._start)
+        return self._without_passwords(self._name(path), portable)
+
     def _add_file(self, path: Path, data: bytes, text: str | None) -> None:
         name = self._name(path)
         if text is None and any(self._with_dummies.find(as_text(data))):
@@ -211,7 +216,7 @@ class Archive:
             return
         if text is None:
             self.warnings.append(f"Check {name}: it is not text, and was copied as it is.")
-        elif (new := self._portable(text, path.parent if path.suffix in SUFFIXES else self._start)) != text:
+        elif (new := self._source(path, text)) != text:
             data = new.encode()
             self.notes.append(f"Changed {name}: secrets became dummies, and local paths relative ones.")
         if text is not None and self.redactor.paths(data.decode()) != data.decode():
@@ -247,22 +252,19 @@ class Archive:
                 is_same = False
             made_by["files"][name] = sha256(self.members.get(self._member(absolute(name)), b"")).hexdigest()
         for name, text in records.items():
-            self.members[f"run/{name}"] = data = self.redactor.json(text).encode()
+            self.members[f"run/{name}"] = data = self._publisher.redacted(name, text).encode()
             is_same &= name == RESULTS_FILE or data == text.encode()
         if not is_same:  # so that ``replay`` expects differences
             made_by.pop("sources", None)
         # A run's name may be derived from the path of its system.
         described = self._setting({**run.spec, "name": TOP, **self._old_version(run), "made_by": made_by})
-        self.members[f"run/{RUN_FILE}"] = data = msgspec.yaml.encode(described)
-        kept = (one for one in credentials(data.decode()) if not secret_scan.REMOVED.fullmatch(one.value))
-        self._note_kept(f"run/{RUN_FILE}", data.decode(), kept)
+        settings = self._without_passwords(RUN_FILE, msgspec.yaml.encode(described).decode())
+        self.members[f"run/{RUN_FILE}"] = settings.encode()
         with suppress(FileNotFoundError):
             schedule = (run.folder / "schedule.yaml").read_text("utf-8")
             self.members["run/schedule.yaml"] = self.redactor.paths(
                 self._portable(schedule, self._start)
             ).encode()
-        for node, path in logs.log_files(run.folder).items():
-            self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self._log(node, path).encode()
 
     def _old_version(self, run: Run) -> dict[str, str]:
         """Return the field that names the archive's copy of a stack's old version, in place of the commit."""
@@ -271,25 +273,29 @@ class Archive:
         directory = self.files.trees.in_old(absolute(str(run.spec["system"])).parent)
         return {"upgrade_from": os.path.relpath(self._member(directory), self._member(self._start))}
 
-    def _log(self, node: str, path: Path) -> str:
-        """Return a redacted log, or its part around the failure without the lines that the limit has cut."""
-        part = logs.part_around(path, self._failed_at, LOG_BYTES)
-        with path.open("rb") as file:
-            file.seek(part.start)
-            text = self.redactor.text(file.read(len(part)).decode(errors="replace"))
-            is_followed = bool(file.read(1))
+    def _redacted_log(self, node: str, log: _Excerpt) -> str:
+        """Return a log, or its part around the failure without the lines that the limit has cut."""
+        text = self._publisher.redacted(logs.LOG_FILE, log.text)
         # A secret that the limit has cut in two cannot be recognized.
-        if is_followed:
+        if log.is_followed:
             text = text[: max(text.rfind("\n") + 1, len(text) - MARGIN)]
-        if part.start:
+        if log.is_preceded:
             key = KEY_END.search(text)  # whole keys are masked by now
             text = text[key.end() :] if key else text[min(text.find("\n") + 1 or MARGIN, MARGIN) :]
-        if part.start or is_followed:
-            where = "around the failure" if is_followed else "at its end"
+        if log.is_preceded or log.is_followed:
+            where = "around the failure" if log.is_followed else "at its end"
             self.notes.append(
                 f"The log of {node} is long: only the {LOG_BYTES >> 20} MB {where} are included."
             )
         return text
+
+
+def _excerpt(path: Path, failed_at: int | None) -> _Excerpt:
+    part = logs.part_around(path, failed_at, LOG_BYTES)
+    with path.open("rb") as file:
+        file.seek(part.start)
+        text = file.read(len(part)).decode(errors="replace")
+        return _Excerpt(text, is_preceded=bool(part.start), is_followed=bool(file.read(1)))
 
 
 def _records(folder: Path) -> dict[str, str]:
@@ -306,18 +312,6 @@ def _decoded(data: bytes) -> str | None:
 
 def _with_path(text: str, old: Path, new: str) -> str:
     return re.sub(rf"(?<![\w.]){re.escape(str(old))}(?![\w.-])", lambda _: new, text)
-
-
-def _literals(path: Path, text: str) -> list[Credential]:
-    """Find the credentials that a file spells out, as opposed to expressions that compute them."""
-    steps = instructions(path) if path.suffix == ".py" else ()
-    constants = "\n".join(str(step.argval) for step in steps if step.opname == "LOAD_CONST")
-    spelled = {one.value for one in credentials(constants)}
-    return [
-        one
-        for one in credentials(text)
-        if one.is_literal or path.suffix in CONFIG_SUFFIXES or one.value in spelled
-    ]
 
 
 def _dummy(value: str, number: int) -> str:

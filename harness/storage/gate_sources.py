@@ -5,6 +5,7 @@ It has the change as files, because CI tests a merge commit that no clone has.
 
 from __future__ import annotations
 
+import hashlib
 import json
 from pathlib import Path
 from typing import Annotated, Literal
@@ -17,11 +18,13 @@ from harness.storage.store import write_atomic
 SOURCES_FILE = "sources.json"
 
 
-class File(msgspec.Struct):
+class File(msgspec.Struct, omit_defaults=True):
     """A file, or a link whose ``content`` is its target."""
 
     content: bytes
     kind: Literal["file", "program", "link"]
+    blob: str = ""
+    """If ``content`` has placeholders for secrets, this is git's id of the original."""
 
 
 class Recipe(msgspec.Struct, kw_only=True):
@@ -41,7 +44,8 @@ class Recipe(msgspec.Struct, kw_only=True):
 class Sources(msgspec.Struct, kw_only=True):
     """Paths are those of the gate's machine, and names are relative to the repository."""
 
-    format: Literal[1] = 1
+    format: Literal[1, 2] = 1
+    """Format 2 is that of an artifact in which files or commands have placeholders for secrets."""
     gate: str
     root: str
     inside: str
@@ -56,6 +60,12 @@ class Sources(msgspec.Struct, kw_only=True):
     builds: list[Recipe]
 
 
+def blob_id(content: bytes, commit: str) -> str:
+    """Return the id that git gives a file's content, in the repository of ``commit``."""
+    algorithm = "sha1" if len(commit) == 40 else "sha256"
+    return hashlib.new(algorithm, b"blob %d\0%b" % (len(content), content)).hexdigest()
+
+
 def write_sources(gate: Path, sources: Sources) -> None:
     write_atomic(gate / SOURCES_FILE, json.dumps(msgspec.to_builtins(sources)))  # names need not be UTF-8
 
@@ -66,4 +76,4 @@ def read_sources(gate: Path) -> Sources:
     try:
         return msgspec.convert(json.loads(path.read_bytes()), Sources)
     except (OSError, ValueError, msgspec.ValidationError) as e:
-        raise UsageError(one_line(f"{path}: expected the versions of a gate, in format 1: {e}")) from e
+        raise UsageError(one_line(f"{path}: expected the versions of a gate, in format 1 or 2: {e}")) from e

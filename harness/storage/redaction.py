@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import os
 import re
 import socket
-from collections.abc import Iterable, Iterator, Mapping
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, cached_property, lru_cache
-from pathlib import Path
+from pathlib import Path, PurePath
 from urllib.parse import quote
 
-from harness.storage.credentials import NAMES, credentials
+from harness.storage.credentials import NAMES, Credential, credentials
 from harness.storage.replacer import Replacer, spliced
 from splitbrain_loader.names import ROOT
 
@@ -29,8 +31,9 @@ PRIVATE_KEY = re.compile(
     re.DOTALL,
 )
 """a whole key, or one of its lines"""
+JSON_STRING = re.compile(r""""[^"\\\n]*+(?:\\.[^"\\\n]*+)*+"?""")
 JSON_TOKEN = re.compile(
-    r"""(?P<string>"[^"\\\n]*+(?:\\.[^"\\\n]*+)*+"?)(?P<colon>\s{0,9}:)?|[\[\]{},]|(?<![\d.])\d{4,}(?![\d.eE])"""
+    rf"(?P<string>{JSON_STRING.pattern})(?P<colon>\s{{0,9}}:)?|[\[\]{{}},]|(?<![\d.])\d{{4,}}(?![\d.eE])"
 )
 """a string, which a damaged record may leave open; a bracket; a comma; or a number that could be a password"""
 RANDOM = re.compile(r"(?=.*[\d!@#%^*+]).{6,}|.{20,}")
@@ -41,7 +44,22 @@ COMMON = re.compile(r"[a-z]{0,10}|[\d.]{0,7}|.{0,5}")
 """values that also occur by chance, and so cannot be replaced wherever they appear"""
 LOCAL_TOPS = "home|Users|root|tmp|opt|mnt|srv|media|private|var/tmp|var/folders"
 MASK = "REDACTED"
-NAMED = re.compile(r"\$\{[\w.-]+\}")
+PLACEHOLDER = re.compile(rf"{MASK}\(([\w.-]+)\)")
+"""stands for the secret that a replay takes from this variable"""
+NAMED = re.compile(rf"\$\{{[\w.-]+\}}|{PLACEHOLDER.pattern}")
+GENERATED = re.compile(r"(?=.*[a-z])(?=.*[A-Z])(?=.*\d)(?=.*[A-Za-z0-9]{12})[\w+=-]{16,}", re.ASCII)
+"""values of variables that are secrets under any name"""
+CONFIG_SUFFIXES = ("", ".yaml", ".yml", ".conf", ".cnf", ".cfg", ".ini", ".properties", ".sh", ".env")
+"""files in which a value without quotes is a literal"""
+PRIVATE_FILE = re.compile(
+    r"\.env(rc|[.-].*)?|.*\.(env|pem|key|p12|pfx|jks|kdbx|tfstate|tfvars)|id_(rsa|dsa|ecdsa|ed25519).*"
+    r"|\.(fleet.*|ssh|aws|gnupg|kube|docker|netrc|npmrc|pypirc|pgpass|git-credentials|\w+_history)"
+    r"|\.?(secrets?|credentials?)(\.(json|ya?ml|toml|txt|ini))?",
+    re.IGNORECASE,
+)
+"""names of files and directories that usually hold secrets"""
+KEY_FILE = re.compile(r"(.*[_.-])?(pass(word|wd)|secret|token|key)[_-]?(file)?(\.txt)?", re.IGNORECASE)
+"""further such names of files. Directories with these names are often packages"""
 
 
 def secrets_among(variables: Mapping[str, str]) -> dict[str, str]:
@@ -53,30 +71,73 @@ def secrets_among(variables: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def with_names(text: str, variables: Mapping[str, str]) -> str:
-    """Replace the values of variables by ``${NAME}``, also if they are escaped or were cut short with an ellipsis.
+def secrets_of_variables(variables: Mapping[str, str]) -> dict[str, str]:
+    """Map the secrets in variables to the variables' names, or to "" if they are only a part, as in a URL."""
+    found = {part.value: "" for value in variables.values() for part in credentials(value)}
+    found |= {value: name for name, value in variables.items() if GENERATED.fullmatch(value)}
+    found |= {value: name for name, value in secrets_among(variables).items()}
+    return {value: name for value, name in found.items() if not COMMON.fullmatch(value)}
 
-    A common value is replaced only if it is the whole text.
-    """
-    return _Names(variables)(text)
+
+def is_private_file(name: str) -> bool:
+    """Return whether a file's own name says that it holds secrets."""
+    last = PurePath(name).name
+    return bool(PRIVATE_FILE.fullmatch(last) or KEY_FILE.fullmatch(last))
+
+
+def secrets_of_file(text: str) -> Iterator[str]:
+    """Yield the secrets in a private file: its credentials, and the lines that are a value alone."""
+    values = [credential.value for credential in credentials(text)]
+    values += re.findall(r"(?m)^[ \t]*(?![\w.-]+=[^=\s]|\[.*\]$)(\S+)[ \t\r]*$", text)
+    return (value for value in values if not COMMON.fullmatch(value))
+
+
+def spelled_credentials(name: str, text: str) -> list[Credential]:
+    """Find the credentials that a file spells out, as opposed to expressions that compute them."""
+    found = [*credentials(text)]
+    suffix = PurePath(name).suffix
+    constants = "\n".join(_python_strings(text)) if found and suffix == ".py" else ""
+    spelled = {credential.value for credential in credentials(constants)}
+    return [
+        credential
+        for credential in found
+        if credential.is_literal or suffix in CONFIG_SUFFIXES or credential.value in spelled
+    ]
+
+
+def _python_strings(source: str) -> Iterator[str]:
+    with suppress(SyntaxError, ValueError, RecursionError), warnings.catch_warnings(action="ignore"):
+        for node in ast.walk(ast.parse(source)):
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                yield node.value
 
 
 class _Names:
-    """``with_names`` for many texts."""
+    """Replaces the values of variables by their ``label``, also if they are escaped or were cut with an ellipsis.
 
-    def __init__(self, variables: Mapping[str, str]) -> None:
-        self._whole = {value: f"${{{name}}}" for name, value in variables.items() if SECRET_NAME.search(name)}
+    With ``has_common``, a common value is replaced too, but only if it is the whole text.
+    """
+
+    def __init__(
+        self, variables: Mapping[str, str], label: Callable[[str], str], *, has_common: bool
+    ) -> None:
+        named = {value: label(name) for name, value in variables.items() if SECRET_NAME.search(name)}
+        self._whole = named if has_common else {}
         self._rare = {
-            value: f"${{{name}}}"
+            value: label(name)
             for name, value in reversed(list(variables.items()))
             if not COMMON.fullmatch(value)
         }
         forms = {
             form: name
             for value, name in self._rare.items()
-            for form in (value, json.dumps(value)[1:-1], quote(value, safe="", errors="replace"))
+            for form in (
+                json.dumps(value)[1:-1],
+                quote(value, safe="", errors="replace"),
+                value.replace("'", "''"),  # YAML and SQL
+            )
         }
-        self._replace = Replacer(forms)
+        self._replace = Replacer(forms | self._rare)
 
     @cached_property
     def _replace_cut(self) -> Replacer:
@@ -98,14 +159,25 @@ class _Names:
 class Redactor:
     """Redacts text from a run whose files were in ``folders``. ``variables`` are private, as are the secret ones
     of this process. Names in ``public``, such as those of nodes, are kept even if this machine has the same name.
+
+    With ``keeps_places``, paths and names stay. With ``is_reversible`` they do too, and each secret becomes a
+    ``PLACEHOLDER``, which a replay can fill.
     """
 
     def __init__(
-        self, folders: Iterable[Path], variables: Mapping[str, str] = {}, public: Iterable[str] = ()
+        self,
+        folders: Iterable[Path],
+        variables: Mapping[str, str] = {},
+        public: Iterable[str] = (),
+        *,
+        keeps_places: bool = False,
+        is_reversible: bool = False,
     ) -> None:
         self.variables = {**secrets_among(os.environ), **variables}
-        self._with_names = _Names(self.variables)
-        self._learned = 0
+        self._is_reversible = is_reversible
+        self._keeps_places = keeps_places or is_reversible
+        self._numbered: dict[str, str] = {}
+        """secret -> name, for those that are no variable's"""
         self.names = {socket.gethostname(), socket.gethostname().partition(".")[0], Path.home().name}
         self.names -= {*public, "localhost", "root", "user", "test", "node", "admin"}
         places = [path.absolute() for path in (*folders, Path.home(), Path.cwd(), ROOT)]
@@ -119,20 +191,50 @@ class Redactor:
     def paths(self, text: str) -> str:
         return self._local.sub(_last_part, text)
 
-    def learn(self, values: Iterable[str]) -> None:
+    @cached_property
+    def _with_names(self) -> _Names:
+        return _Names(self.variables, self._label, has_common=not self._is_reversible)
+
+    def _label(self, name: str) -> str:
+        return f"{MASK}({name})" if self._is_reversible else f"${{{name}}}"
+
+    def _name_of(self, value: str) -> str:
+        return self._numbered.setdefault(value, f"SECRET_{len(self._numbered) + 1}")
+
+    def mask(self, value: str) -> str:
+        """Return what stands for a secret in one place. Different secrets stay different if that is reversible."""
+        return self._label(self._name_of(value)) if self._is_reversible else MASK
+
+    def learn(self, values: Iterable[str], name: str = "") -> None:
         """Treat these values as private from now on. Each gets a name of its own, so that they stay distinct."""
         known = set(self.variables.values())
-        new = [value for value in dict.fromkeys(values) if value not in known]
-        for value in new:
-            self._learned += 1
-            self.variables[f"SECRET_{self._learned}"] = value
-        if new:
-            self._with_names = _Names(self.variables)
+        for value in dict.fromkeys(values):
+            if value not in known and not NAMED.search(value):
+                self.variables[name if name and name not in self.variables else self._name_of(value)] = value
+                self.__dict__.pop("_with_names", None)
+
+    def source(self, name: str, text: str) -> str:
+        """Remove the secrets from a program or its configuration, and keep the expressions that compute them."""
+        text = self._with_names(self._without_keys(text))
+        found = spelled_credentials(name, text)
+        return self._masked(text, (credential for credential in found if credential.is_password))
+
+    def _without_keys(self, text: str) -> str:
+        return PRIVATE_KEY.sub(lambda key: self.mask(key[0]), text)
+
+    def _masked(self, text: str, found: Iterable[Credential]) -> str:
+        kept = NAMED.match  # a credential may end within a placeholder
+        return spliced(
+            text, ((start, value, self.mask(value)) for value, start, *_ in found if not kept(text, start))
+        )
 
     def text(self, text: str) -> str:
         """Remove what is known to be private, and what looks like a credential."""
-        text = self._with_names(PRIVATE_KEY.sub(MASK, text))
-        text = self.paths(spliced(text, ((found.start, found.value, MASK) for found in credentials(text))))
+        text = self._with_names(self._without_keys(text))
+        text = self._masked(text, credentials(text))
+        if self._keeps_places:
+            return text
+        text = self.paths(text)
         for name in sorted(self.names, key=len, reverse=True):
             if len(name) > 3:
                 text = re.sub(rf"(?<![A-Za-z0-9]){re.escape(name)}(?![A-Za-z0-9])", MASK, text)
@@ -154,18 +256,26 @@ class Redactor:
                 return f'"{MASK}' if is_secret else self.text(literal)
             new = self.text(value)
             if is_secret and value and not value.isdigit() and not NAMED.fullmatch(new):
-                new = MASK
+                new = self.mask(value)
             return literal if new == value else json.dumps(new)
 
+        strings = json_strings(text)
+        if not _has_secret_field(strings) and all(redacted(old, is_secret=False) == old for old in strings):
+            return text  # most records have no secret, and this is much faster
         edits = (
             (start, old, redacted(old, is_secret=is_secret)) for start, old, is_secret in _literals(text)
         )
         return spliced(text, (edit for edit in edits if edit[1] != edit[2]))
 
 
+def json_strings(text: str) -> Iterable[str]:
+    """Return the distinct strings of JSON text, as they are written."""
+    return dict.fromkeys(JSON_STRING.findall(text))
+
+
 def recorded_secrets(text: str) -> Iterator[str]:
     """Yield the strings in JSON text that their field's name marks as secret, unless they are ordinary words."""
-    if SECRET_FIELD.search(text):
+    if _has_secret_field(json_strings(text)):
         for _, literal, is_secret in _literals(text):
             if is_secret and not literal.isdigit():
                 with suppress(ValueError):
@@ -199,6 +309,10 @@ def _literals(text: str) -> Iterator[tuple[int, str, bool]]:
             field = ""
         elif token[0] != ",":
             depth -= 1
+
+
+def _has_secret_field(strings: Iterable[str]) -> bool:
+    return any(_is_secret_field(f"{string}:") for string in strings)
 
 
 @lru_cache(maxsize=4096)

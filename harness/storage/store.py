@@ -165,6 +165,14 @@ def create_root(root: Path) -> None:
         raise _unusable(root, e) from e
 
 
+def _note_variables(root: Path) -> None:
+    """Let an export recognize this command's secrets, even if another step of a CI job makes it."""
+    from harness.storage.fingerprints import note_secrets  # noqa: PLC0415 (few commands need them)
+    from harness.storage.redaction import secrets_of_variables  # noqa: PLC0415
+
+    note_secrets(root, secrets_of_variables(os.environ))
+
+
 def _unusable(directory: Path, error: OSError) -> UsageError:
     return UsageError(f"{directory}: cannot be used as the store: {(error.strerror or str(error)).lower()}")
 
@@ -183,6 +191,7 @@ class Store:
         stamp = f"{utc_now()}-{seed}"
         create_root(self.root)
         try:
+            _note_variables(marked_root(self.root) or self.root)
             parent.mkdir(parents=True, exist_ok=True)
             for n in count(1):
                 folder = parent / (stamp if n == 1 else f"{stamp}.{n}")
@@ -200,10 +209,11 @@ class Store:
 
     def make_latest(self, folder: Path) -> None:
         """Point the ``latest`` links at a folder that ``new`` has returned."""
-        self._link(folder.parent / "latest", folder.name)
-        self._link(self.root / "latest", f"{folder.parent.name}/{folder.name}")
+        self.link(folder.parent / "latest", folder.name)
+        self.link(self.root / "latest", f"{folder.parent.name}/{folder.name}")
 
-    def _link(self, link: Path, target: str) -> None:
+    def link(self, link: Path, target: str) -> None:
+        """Point a ``latest`` link at a relative path, unless the user has a file of that name."""
         if os.path.lexists(link) and not is_own_link(link):
             return
         scratch = link.with_name(f".latest.{os.getpid()}")

@@ -15,6 +15,7 @@ from harness.planning.compose_upgrades import compared
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import files_to_record, sources
 from harness.storage.provenance import PACKAGES, own_files, program_files
+from harness.storage.redaction import PRIVATE_FILE, is_private_file
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, followed
 from harness.systems.compose import builds, inputs
 from harness.systems.compose.old_version import Trees
@@ -22,13 +23,6 @@ from harness.systems.compose.project import Project, host_path
 from splitbrain_io.stored_files import MARKER
 from splitbrain_loader import instructions, modules_beside, package_of
 
-PRIVATE = re.compile(
-    r"\.env(rc|[.-].*)?|.*\.(env|pem|key|p12|pfx|jks|kdbx|tfstate|tfvars)|id_(rsa|dsa|ecdsa|ed25519).*"
-    r"|\.(fleet.*|ssh|aws|gnupg|kube|docker|netrc|npmrc|pypirc|pgpass|git-credentials|\w+_history)"
-    r"|\.?(secrets?|credentials?)(\.(json|ya?ml|toml|txt|ini))?",
-    re.IGNORECASE,
-)
-"""names of files and directories that usually hold secrets"""
 GENERATED = re.compile(r"\.git|\.hg|__pycache__|node_modules|\.\w+_cache|\.tox|\.hypothesis")
 FILE_BYTES, TOTAL_BYTES = 50 << 20, 200 << 20
 
@@ -121,7 +115,8 @@ class UserFiles:
     def _objection(self, path: Path) -> str:
         # The project itself may lie below a directory with such a name.
         places = {place for one in (path, path.resolve()) for place in (one, *one.parents)}
-        if any(PRIVATE.fullmatch(place.name) for place in places - self._above):
+        is_key_file = path.is_file() and is_private_file(path.name)
+        if is_key_file or any(PRIVATE_FILE.fullmatch(place.name) for place in places - self._above):
             if path.is_file() and "env" in path.name.lower():
                 self.variables = inputs.assignments(path) | self.variables
             return "it may hold secrets"
@@ -196,7 +191,7 @@ class UserFiles:
         parents = [parent for parent in path.parents if context in parent.parents]
         if any(parent in self.left_out or _is_generated(parent) for parent in parents):
             return
-        if not path.is_dir() or path.is_symlink() or PRIVATE.fullmatch(path.name):
+        if not path.is_dir() or path.is_symlink() or PRIVATE_FILE.fullmatch(path.name):
             self._add_within(path, context)
 
 

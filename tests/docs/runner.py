@@ -10,8 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from fnmatch import fnmatchcase
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +25,7 @@ echo "$*" >> {log}
 if [ "$2" = venv ]; then mkdir -p "$3/bin" && ln -sf "$0" {top}/tools/splitbrain "$3/bin"; fi
 if [ "$3" = wheel ]; then mkdir -p "$7" "$8/build" && touch "$7/splitbrain.whl" "$8/build/$RANDOM"; fi
 """
+SPLITBRAIN = f'exec {sys.executable} -P -m harness.cli "$@"'
 REJECTED = re.compile(r'[":<>|*?\r\n]')
 """upload-artifact fails if a path has one of these"""
 
@@ -48,7 +48,7 @@ class Runner:
         path = f"{top}/system:{os.environ['PATH']}"
         self.add_program("tools/sudo", SUDO.format(log=self.log, path=path))
         self.add_program("python/bin/python", PYTHON.format(log=self.log, top=top))
-        self.add_program("tools/splitbrain", f'exec {sys.executable} -P -m harness.cli "$@"')
+        self.add_program("tools/splitbrain", SPLITBRAIN)
         self.add_program("system/apt-get", "")
         self.variables = {
             **os.environ,
@@ -71,16 +71,21 @@ class Runner:
         (self.top / name).write_text(f"#!{shutil.which('bash')}\n{script}\n")
         (self.top / name).chmod(0o755)
 
+    def stand_in(self, gate: str, export: str = 'mkdir -p "$3"; cp summary.md "$3" || true') -> None:
+        """Replace `splitbrain` by scripts. By default, its export only copies the summary."""
+        self.add_program("tools/splitbrain", f'if [ "$1" = export ]; then {export}; exit; fi\n{gate}')
+
     def use(self, action: Mapping[str, Any], **inputs: str) -> int:
         """Execute a composite action, and return the exit code of its first failed step."""
         defaults = {name: _expanded(one.get("default", ""), {}) for name, one in action["inputs"].items()}
         values = {f"inputs.{name}": value for name, value in (defaults | inputs).items()}
-        values["runner.temp"] = self.variables["RUNNER_TEMP"]
         code = self.execute(action["runs"]["steps"], values)
         self.outputs = {name: _expanded(one["value"], values) for name, one in action["outputs"].items()}
         return code
 
     def execute(self, steps: Sequence[Mapping[str, Any]], values: dict[str, str]) -> int:
+        values["runner.temp"] = self.variables["RUNNER_TEMP"]
+        shutil.rmtree(self.top / "temp/artifact", ignore_errors=True)  # a workflow's steps are a new job
         self.page.write_text("")
         self.printed = ""
         code = 0
@@ -102,9 +107,7 @@ class Runner:
             if clause == "always()":
                 continue
             name, operator, quoted = clause.split()
-            hashed = re.fullmatch(r"hashFiles\('(.*)'\)", name)
-            value = "hash" * (self.workspace / hashed[1]).exists() if hashed else values.get(name, "")
-            if (value == quoted.strip("'")) != (operator == "=="):
+            if (values.get(name, "") == quoted.strip("'")) != (operator == "=="):
                 return False
         return True
 
@@ -133,34 +136,15 @@ class Runner:
         if step["with"].get("update-environment", True):
             self.variables["PATH"] = f"{self.top}/python/bin:{self.variables['PATH']}"
 
-    def _upload(self, name: str, patterns: str) -> None:
+    def _upload(self, name: str, directory: str) -> None:
         assert name not in self.artifacts
         self.artifacts[name] = self.top / "artifacts" / name
-        for file in _selected(self.workspace, patterns.splitlines()):
-            assert not REJECTED.search(str(file)), file
-            (self.artifacts[name] / file).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(self.workspace / file, self.artifacts[name] / file)
+        for file in Path(directory).rglob("*"):
+            assert not REJECTED.search(file.name), file
+        shutil.copytree(
+            directory, self.artifacts[name], ignore=shutil.ignore_patterns(".*"), dirs_exist_ok=True
+        )
 
 
 def _expanded(text: str, values: Mapping[str, str]) -> str:
     return re.sub(r"\$\{\{ (\S+) \}\}", lambda found: values.get(found[1], ""), text)
-
-
-def _selected(workspace: Path, patterns: Sequence[str]) -> Iterator[Path]:
-    """Yield the files whose last matching pattern is no exclusion. Links are followed, and hidden files left out."""
-    for directory, _, names in os.walk(workspace, followlinks=True):
-        for path in (Path(directory, name) for name in names):
-            matching = [one for one in patterns if _matches((workspace / one.lstrip("!")).parts, path.parts)]
-            file = path.relative_to(workspace)
-            is_hidden = any(part.startswith(".") for part in file.parts)
-            if matching and not matching[-1].startswith("!") and not is_hidden:
-                yield file
-
-
-def _matches(pattern: Sequence[str], path: Sequence[str]) -> bool:
-    """A pattern also matches all that is below a directory."""
-    if not pattern or not path:
-        return not pattern
-    if pattern[0] == "**":
-        return _matches(pattern[1:], path) or _matches(pattern, path[1:])
-    return fnmatchcase(path[0], pattern[0]) and _matches(pattern[1:], path[1:])

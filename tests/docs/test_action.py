@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shutil
 import signal
-import tarfile
 from contextlib import chdir
 from pathlib import Path
 
@@ -15,7 +14,7 @@ import yaml
 from harness.cli.init_gate import FILE
 from harness.storage.gate_sources import read_sources
 from tests.docs import pages
-from tests.docs.runner import Runner
+from tests.docs.runner import SPLITBRAIN, Runner
 from tests.harness.gating.projects import git
 
 pytestmark = pytest.mark.needs("git")
@@ -62,7 +61,7 @@ def job_for(origin: Path, change: dict[str, str], meanwhile: dict[str, str], **v
 def job(origin) -> Runner:
     """A job whose `splitbrain` only writes its arguments into the summary."""
     runner = job_for(origin, {"README.md": "second"}, {"other.c": ""})
-    runner.add_program("tools/splitbrain", ECHO)
+    runner.stand_in(ECHO)
     return runner
 
 
@@ -74,7 +73,7 @@ def generated_steps(call, *flags: str) -> list[dict]:
 
 @pytest.mark.parametrize("code", [0, 1, 2])
 def test_the_gate_gets_its_arguments_and_decides(job, code):
-    job.add_program("tools/splitbrain", f"{ECHO}; exit {code}")
+    job.stand_in(f"{ECHO}; exit {code}")
     assert job.use(ACTION, args="--build 'make kv'\n--arg $(pwd)", base="v1") == code
     assert job.page.read_text().splitlines()[:7] == [
         "gate",
@@ -123,7 +122,7 @@ def test_all_variables_pass_through_sudo_but_no_command_line(job, call, is_actio
         "my-name": "1",
     }
     job.variables |= own
-    job.add_program("tools/splitbrain", "env -0 > summary.md")
+    job.stand_in("env -0 > summary.md")
     code = (
         job.use(ACTION, args="-v") if is_action else job.execute(generated_steps(call, "--bin", "./kv"), {})
     )
@@ -157,7 +156,7 @@ def test_root_is_the_default_only_on_githubs_runners(job, runner, root, missing,
 def test_the_nodes_and_later_steps_keep_the_python_of_the_job(job):
     job.add_program("tools/python", "echo own")
     show = 'python; echo "$PATH ${LD_LIBRARY_PATH-unset}"'
-    job.add_program("tools/splitbrain", f"({show}) > summary.md")
+    job.stand_in(f"({show}) > summary.md")
     assert job.execute([{"run": show}], {}) == 0
     before = job.printed
     assert job.use(ACTION, args="-v", install="redis") == 0, job.printed
@@ -170,13 +169,13 @@ def test_a_python_that_cannot_find_its_library_is_told_where_it_is(job):
     python = job.top / "python/bin/python"
     needs_library = f"[[ $LD_LIBRARY_PATH = *{job.top}/python/lib ]] || exit 127"
     job.add_program("python/bin/python", f"{needs_library}\n{python.read_text()}")
-    job.add_program("tools/splitbrain", needs_library)
+    job.stand_in(needs_library)
     assert job.use(ACTION, args="-v") == 0, job.printed
 
 
 def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
     assert job.use(ACTION, args="-v") == 0
-    job.add_program("tools/splitbrain", "exit 254")
+    job.stand_in("exit 254")
     assert job.use(ACTION, args="-v") == 254
     assert not job.page.read_text()
     assert job.log.read_text().count("pip wheel") == 1
@@ -188,7 +187,7 @@ def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
 def test_a_cancelled_step_stops_the_gate_and_shows_its_summary(job, root, name):
     reporting = "trap 'sleep 0.2; echo stopped > summary.md; exit 130' TERM"
     waiting = "for _ in $(seq 600); do sleep 0.05; done"
-    job.add_program("tools/splitbrain", f"{reporting}; sleep 0.2; kill -{name} $PPID; {waiting}")
+    job.stand_in(f"{reporting}; sleep 0.2; kill -{name} $PPID; {waiting}")
     before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell cannot trap an ignored signal
     try:
         assert job.use(ACTION, args="-v", root=root) != 0
@@ -198,15 +197,24 @@ def test_a_cancelled_step_stops_the_gate_and_shows_its_summary(job, root, name):
 
 
 @pytest.mark.parametrize("is_action", [True, False])
-def test_the_artifact_has_no_name_that_github_rejects(job, call, is_action):
-    node = "store/gate/a/b/nodes/n0"
-    job.add_program("tools/splitbrain", f"mkdir -p {node}/data; touch {node}/{{data/a:b,c:d,stderr.log}}")
+def test_the_artifact_and_the_summary_have_no_secret_and_no_name_that_github_rejects(job, call, is_action):
+    store = "my runs" if is_action else "store"
+    node = f"{store}/gate/a/20270101T000000Z-1/nodes/n0"
+    files = f"'{node}'/{{data/key,c:d,stderr.log}} summary.md junit.xml"
+    job.stand_in(f"mkdir -p '{node}/data'; echo \"up $API_TOKEN\" | tee {files}", SPLITBRAIN)
+    job.variables["API_TOKEN"] = "Inv3nted1"
     steps = generated_steps(call, "--bin", "./kv")
-    assert (job.use(ACTION, args="-v") if is_action else job.execute(steps, {})) == 0, job.printed
+    assert (job.use(ACTION, args="--store 'my runs'") if is_action else job.execute(steps, {})) == 0, (
+        job.printed
+    )
     artifact = job.artifacts["splitbrain-gate"]
-    assert (artifact / node / "stderr.log").is_file()
-    with tarfile.open(artifact / "store/node-data.tar") as packed:
-        assert f"{node}/data/a:b" in packed.getnames()
+    uploaded = {
+        str(file.relative_to(artifact)): file.read_text() for file in artifact.rglob("*") if file.is_file()
+    }
+    assert uploaded == dict.fromkeys(
+        [f"{node}/stderr.log", "summary.md", "junit.xml"], "up REDACTED(API_TOKEN)\n"
+    )
+    assert job.page.read_text() == uploaded["summary.md"]
 
 
 @pytest.mark.nightly
@@ -240,8 +248,7 @@ def test_a_failure_in_ci_replays_on_a_laptop(origin, call, tmp_path, monkeypatch
     shutil.copytree(job.artifacts["splitbrain-gate-2"], laptop, dirs_exist_ok=True)
     shutil.rmtree(job.top)
     assert not [file for file in laptop.rglob("*") if file.is_file() and b"hunter2" in file.read_bytes()]
-    with tarfile.open(laptop / "store/node-data.tar") as packed:
-        assert any(name.endswith("/journal:1") for name in packed.getnames())
+    assert not list(laptop.glob("store/**/data"))
     [sources] = laptop.glob("store/gate/*/*/sources.json")
     assert list(read_sources(sources.parent).changed) == ["a.txt"]
     monkeypatch.chdir(laptop)

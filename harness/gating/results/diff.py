@@ -13,7 +13,7 @@ from harness.diagnosis import prose
 from harness.gating.answers import Finding, SourceRange
 from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles
-from harness.storage.redaction import PRIVATE_KEY, Redactor
+from harness.storage.redaction import PRIVATE_KEY, Redactor, is_private_file
 from splitbrain_io.printable import printable
 
 CONTEXT_LINES = 3
@@ -120,7 +120,7 @@ def _read_lines(file: Path | None) -> list[str] | None:
     if file is None:
         return []
     try:
-        if file.is_symlink() or file.stat().st_size > BYTES_MAX:
+        if file.is_symlink() or is_private_file(file.name) or file.stat().st_size > BYTES_MAX:
             return None
         content = file.read_bytes()
         is_binary = b"\0" in content

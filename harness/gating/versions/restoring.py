@@ -14,9 +14,12 @@ from contextlib import chdir, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from msgspec.structs import replace
+
 from harness.campaigns.dask.moved_paths import Moves
 from harness.errors import UsageError, one_line
 from harness.gating.versions.builds import Builder, digest, files_below, id_of_image, locked
+from harness.gating.versions.redacted_files import with_secrets
 from harness.live.third_party.versions import BUILD_FILE, Version
 from harness.planning import cache, versions
 from harness.planning.compose_upgrades import GENERATED
@@ -43,8 +46,9 @@ def restored(run: Path, gate: Path, say: Callable[[str], None]) -> Iterator[None
         yield
         return
     try:
-        restorer = _Restorer(sources, _clone(root if is_at_home else Path.cwd(), sources), say)
-        moves = restorer.restore(recipes, spec, is_at_home=is_at_home)
+        clone = _clone(root if is_at_home else Path.cwd(), sources)
+        sources = with_secrets(replace(sources, builds=recipes), clone, run)
+        moves = _Restorer(sources, clone, say).restore(sources.builds, spec, is_at_home=is_at_home)
     except (OSError, ValueError) as e:
         raise UsageError(one_line(f"{gate / SOURCES_FILE}: cannot restore the gate's versions: {e}")) from e
     search_path = list(sys.path)

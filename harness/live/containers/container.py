@@ -25,6 +25,7 @@ from harness.live.members.program import Program
 from harness.live.remote.container import is_here, is_local
 from harness.live.remote.port import Remote, RemoteError
 from harness.storage.launch import record_launch
+from harness.storage.redaction import is_private_file
 
 NO_LIMIT = 1 << 50
 LEAST = 6 << 20
@@ -170,7 +171,11 @@ class ContainerRunner(LocalRunner):
         name, image_id = image_of(self.container)
         self.footprint.add_container(self.program.version, name, image_id)
         image = f"{name} ({image_id.removeprefix('sha256:')[:12]})"
-        record_launch(self.folder, self._slot.command(self.container), image, self._slot.variables)
+        command, attributes = self._slot.command(self.container), self.container.attrs
+        environment = dict(entry.partition("=")[::2] for entry in attributes["Config"].get("Env") or ())
+        record_launch(
+            self.folder, command, image, self._slot.variables, environment, _secret_files(attributes)
+        )
 
     def _start_container(self) -> None:
         if self._limited:  # the limit was based on the previous process's usage
@@ -358,3 +363,15 @@ def _usage(container: Any) -> int:
     counted = memory.get("stats", {})
     cached = counted.get("total_cache", counted.get("file", 0))
     return int(memory.get("usage", 0) - cached)
+
+
+def _secret_files(container: Mapping[str, Any]) -> list[Path]:
+    """Return the files of this machine that a container mounts as secrets, or whose names say that they are."""
+    mounts = (
+        (mount.get("Source", ""), mount.get("Destination", "")) for mount in container.get("Mounts") or ()
+    )
+    return [
+        Path(source)
+        for source, target in mounts
+        if target.startswith("/run/secrets/") or is_private_file(source)
+    ]

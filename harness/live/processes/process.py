@@ -225,7 +225,7 @@ class ProcessRunner(LocalRunner):
         if self._disk is not None:
             await self._prepare_disk(self._disk)
         command = self.program.command(incarnation)
-        record_launch(self.folder, command)
+        record_launch(self.folder, command, environment={**os.environ, **self.program.variables()})
         if not self.program.is_ours:
             self._start = self.footprint.add_process(self.program.version)
             self._start.paths.update(launched_files(command, self.program.directory, self._environment()))

@@ -127,11 +127,4 @@ def test_the_workflow_of_a_subdirectory_is_in_the_root(call, flags):
     workflow = yaml.safe_load(file.read_text())
     assert workflow["defaults"]["run"]["working-directory"] == "services/store"
     [job] = workflow["jobs"].values()
-    uploaded = job["steps"][-1]["with"]["path"].split()
-    assert uploaded == [
-        "services/store/junit.xml",
-        "services/store/store/",
-        "!services/store/store/**/latest",
-        "!services/store/store/**/nodes/*/data",
-        '!services/store/store/**/*[":<>|*?]*',
-    ]
+    assert job["steps"][-1]["with"]["path"] == "${{ runner.temp }}/artifact"

@@ -1,4 +1,4 @@
-"""``splitbrain export --issue`` removes secrets, or says where they are. All secrets here are made up."""
+"""``splitbrain export --issue`` removes secrets. All secrets here are made up."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.errors import UsageError
 from harness.storage import archive, logs
 from harness.storage.credentials import credentials
 from harness.storage.redaction import Redactor
 from harness.storage.replacer import Replacer
-from harness.storage.secret_scan import WINDOW, scan
+from harness.storage.secret_scan import secrets_by_form
 from tests.harness.report import synthetic
 from tests.harness.report.exports import exported, write
 
@@ -73,7 +74,7 @@ def export(tmp_path, monkeypatch):
     return export
 
 
-def test_passwords_in_files_become_dummies_and_leave_the_logs(export, tmp_path):
+def test_passwords_in_files_become_dummies_and_leave_the_logs(export):
     secrets = {name: f"Inv3nted{number:02}q" for number, name in enumerate(SPELLED)}
     files = export(
         {name: text.format(secrets[name]) for name, text in SPELLED.items()}, " ".join(secrets.values())
@@ -83,7 +84,6 @@ def test_passwords_in_files_become_dummies_and_leave_the_logs(export, tmp_path):
         before, after = text.format("\0").split("\0")
         dummy = files[f"project/{name}"].removeprefix(before).removesuffix(after)
         assert (dummy[:5], len(dummy)) == ("dummy", len(secrets[name])), name
-    assert not (tmp_path / "out/suspects.txt").exists()
 
 
 @pytest.mark.parametrize(
@@ -132,26 +132,35 @@ def test_a_byte_order_mark_hides_no_variable(export, encoding):
     assert files["run/nodes/n0/stderr.log"] == "${FIRST} ${LAST}"
 
 
-def test_what_remains_is_named_by_file_and_line_without_a_connection(export, tmp_path, monkeypatch, capsys):
+def test_secrets_without_a_name_are_removed_without_a_connection(export, monkeypatch, capsys):
     monkeypatch.setattr(socket.socket, "connect", lambda *_: pytest.fail("the scan used the network"))
     key, random = "AKIA" + "MADEUP0NOTREAL00", "q8Zr1LmW0xYv7TbK3nHs9DfJ2cGp5AeU6oRi"
     log = (
         "".join(f"request {n} to /srv/shop/orders-and-invoices/2024-Q3\n" for n in range(50))
         + f"got {random}\n"
     )
-    export({"a.conf": f"port 1\nid {key} # pragma: allowlist secret\nuser = shop\npassword = shop\n"}, log)
-    listed = (tmp_path / "out/suspects.txt").read_text()
-    places = [line.partition(": ")[0] for line in listed.splitlines()]
-    assert places == ["project/a.conf:2", "project/a.conf:4", "run/nodes/n0/stderr.log:51"]
-    out = capsys.readouterr().out
-    assert all(place in out for place in places)
-    assert key not in out + listed
+    files = export(
+        {"a.conf": f"port 1\nid {key} # pragma: allowlist secret\nuser = shop\npassword = shop\n"}, log
+    )
+    assert not any(secret in text for text in files.values() for secret in (key, random, "password = shop"))
+    assert "user = shop" in files["project/a.conf"]
+    assert files["run/nodes/n0/stderr.log"].count("2024-Q3") == 50
+    assert "Check a.conf" in capsys.readouterr().out
 
 
-def test_a_secret_is_found_anywhere_in_a_long_line():
-    for offset in range(0, 2 * WINDOW, 37):
-        line = " " * offset + "AKIA" + "MADEUP0NOTREAL00" + " " * WINDOW
-        assert [one.line for one in scan("x.log", f"\n{line}")] == [2]
+def test_a_token_is_found_whole_and_digests_are_kept():
+    token, digest = "ghp_" + "Zq7Lm2Xv9Rt4" * 3, "q8Zr1LmW0xYv7TbK3nHs9DfJ2cGp5AeU6oRi"
+    text = (
+        f"{' ' * 5000}id={token}. sha512-{digest} {'0123456789abcdef' * 4} AbstractSingletonProxyFactoryBean2"
+    )
+    assert list(secrets_by_form(text, with_random=True)) == [token]
+
+
+def test_a_file_of_the_user_is_not_replaced(export, tmp_path):
+    write(tmp_path, {"out/issue.md": "mine"})
+    with pytest.raises(UsageError, match="-o"):
+        export({})
+    assert (tmp_path / "out/issue.md").read_text() == "mine"
 
 
 def test_the_limit_of_a_log_leaves_no_part_of_a_secret(export, monkeypatch):
