@@ -50,7 +50,7 @@ GROUPS = {
     },
     "Work with histories": {
         "check": "Check a recorded history of operations for violations.",
-        "export": "Write a bug report, or convert a history for Jepsen, Elle or Porcupine.",
+        "export": "Write a bug report or CI's artifact, or convert a history for Jepsen, Elle or Porcupine.",
     },
     "Explore and look up": {
         "list": "List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
@@ -59,6 +59,7 @@ GROUPS = {
     },
     "More": {
         "known": "List or forget known failures. Campaigns retry these failures first.",
+        "prune": "Delete old valid runs from the store. Failures stay.",
         "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
         "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",
         "evidence": "Verify signed evidence of Byzantine behaviour.",
@@ -149,7 +150,7 @@ def _import_for_good(command: str) -> None:
 
 def _return_cache() -> None:
     """Under ``sudo -E`` the cache is in a directory of the caller, who must still be able to use it afterwards."""
-    from harness.planning.versions import cache_directory  # noqa: PLC0415 (slow to import)
+    from harness.planning.cache import cache_directory  # noqa: PLC0415 (slow to import)
 
     cache = cache_directory()
     top = next(path for path in (cache, *cache.parents) if os.path.exists(path.parent))  # noqa: PTH110 (never raises)

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from harness.campaigns.pruning import PRUNED_FILE
 from harness.campaigns.results.duplicate_runs import without_repeats
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_journal, read_state
@@ -108,6 +109,8 @@ def side(store: Store, text: str) -> Side:
     """Load the runs of ``campaign`` or ``campaign:field=value``. Raises UsageError if there are none."""
     choice = _CHOICE.fullmatch(text)
     folder = campaign_folder(store, choice["campaign"] if choice else text)
+    if (folder / PRUNED_FILE).is_file():
+        raise UsageError(f"{text}: runs of this campaign were pruned, with their measurements; run it again")
     _, journal = read_journal(folder)
     # Skip baseline runs and reruns of known failures, which have negative numbers.
     ended = {entry.number: entry for entry in journal if entry.number >= 0}

@@ -49,7 +49,7 @@ KNOWN_FILE = "known.json"
 FIRST_RERUN_NUMBER = -1_000_000
 """The number of the first run that tries a known failure. The next ones count downwards: -1,000,001 and so on."""
 KNOWN_MAX = 20
-"""This many failures of one system are kept. Those that no longer recur are dropped first, then the oldest."""
+"""This many failures of one system are retried. Those that still recur come first, then the newest."""
 
 
 class Known(msgspec.Struct, kw_only=True):
@@ -169,9 +169,17 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[KnownFailure]:
     for spec in specs:
         system = [spec.system, spec.bin, spec.args, spec.bug, spec.version, spec.upgrade_from]
         spec_by_setup[msgspec.json.encode([system, spec.env, _config(spec)])] = spec
-    return [
+    wanted = [
         failure for failure in known if any(_can_rerun(spec, failure.spec) for spec in spec_by_setup.values())
     ]
+    return [failure for failure in wanted if failure in _most_urgent(wanted, failure.spec)]
+
+
+def _most_urgent(known: Iterable[KnownFailure], spec: RunSpec) -> list[KnownFailure]:
+    """Return at most ``KNOWN_MAX`` failures of a system. The others stay in the store."""
+    of_system = [failure for failure in known if same_system(failure.spec, spec)]
+    of_system.sort(key=lambda failure: (not failure.known.gone, failure.known.found))
+    return of_system[-KNOWN_MAX:]
 
 
 def _can_rerun(spec: RunSpec, failure: RunSpec) -> bool:
@@ -359,13 +367,3 @@ def _store_failure(store: Store, run: Path, identity: Identity, now: str) -> Non
         directory / KNOWN_FILE,
         msgspec.json.encode(Known(sign=signature, found=found, repeats=repeats, identity=identity)),
     )
-    _drop_excess(store, spec)
-
-
-def _drop_excess(store: Store, spec: RunSpec) -> None:
-    """Keep at most ``KNOWN_MAX`` failures of a system. Drop those that are gone first, then the oldest."""
-    stored = [failure for failure in failures(store) if same_system(failure.spec, spec)]
-    stored.sort(key=lambda failure: (not failure.known.gone, failure.known.found))
-    excess = max(0, len(stored) - KNOWN_MAX)
-    for failure in stored[:excess]:
-        shutil.rmtree(store.root / KNOWN_DIRECTORY / failure.name)

@@ -141,12 +141,14 @@ def test_another_system_is_left_alone(call: Call, monkeypatch: pytest.MonkeyPatc
     assert (code, state.known, len(made)) == (0, [], 3)
 
 
-def test_their_number_is_bounded(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_some_are_retried_but_none_is_deleted(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(known, "KNOWN_MAX", 2)
     signs = {1: "nonlinearizable", 2: "lost", 3: "stale"}
     judged(monkeypatch, lambda _: "invalid", sign=lambda spec: ("linearizability", signs[spec.seed]))
     run(call)
-    assert len(list(known.failures(Store(Path("store"))))) == 2
+    stored = list(known.failures(Store(Path("store"))))
+    assert len(stored) == 3
+    assert len(known.of_systems(Store(Path("store")), [stored[0].spec])) == 2
 
 
 @pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
