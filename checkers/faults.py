@@ -13,6 +13,8 @@ from checkers.runs import earlier
 
 PHASE = "phase"
 MAIN, FINAL = "main", "final"
+PROBE = "probe"
+"""the ops that record the proof of service, which follows the final reads (checkers/liveness/proof.py)"""
 KEPT = "kept"
 """the phase of the op that holds the evidence of a permanent fault, which has no ``stop``"""
 

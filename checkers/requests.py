@@ -24,6 +24,8 @@ ENTRIES = "entries"
 
 SETUP_CLIENT = "c1000000000"
 """the client that sends the requests before the first operation; they are not in the history"""
+OWN_CLIENTS = re.compile(r"c1\d{9}")
+"""Splitbrain's own clients, whose requests are no operations of the history: those of the setup and the probe"""
 
 _SUFFIX = {1: "st", 2: "nd", 3: "rd"}
 _CLIENT = re.compile(r"c(\d+)|c(.*)~(\d+)([+-]\d+)")
@@ -61,7 +63,7 @@ def parse(identity: str) -> tuple[int, int] | None:
     """Parse an entry id such as ``c4:12`` into (process, 1-based operation number); None if it is no client's."""
     client, _, number = identity.rpartition(":")
     name = ClientName.parse(client)
-    if name is None or client == SETUP_CLIENT or not number.removeprefix("-").isdecimal():
+    if name is None or OWN_CLIENTS.fullmatch(client) or not number.removeprefix("-").isdecimal():
         return None
     return name.process, int(number) - name.offset
 

@@ -123,6 +123,8 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """the fault types or variants about which it promises nothing, such as ``power-loss``. Hunts leave them out"""
     recovers_from_disk_errors: bool | None = None
     """whether a node that keeps running after a disk error serves again without a restart; None: only a protocol's"""
+    followers_reject: bool | None = None
+    """whether a node may keep rejecting requests that another serves; None: only while another is known to lead"""
     drift_ppm: Annotated[int, msgspec.Meta(ge=0, lt=1_000_000)] | None = None
     """by how many parts per million each monotonic clock may run too fast or too slow. None: a protocol's own
     ``drift_ppm``; a third-party system's monotonic clocks then drift only in a written schedule

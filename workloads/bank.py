@@ -5,12 +5,15 @@ The request ``transfer {from, to, amount}`` is specific to Splitbrain's nodes. B
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from checkers.history import Op
+from checkers.operations import Operation
 from workloads.generators import Context, Gen, Spec, each_thread, fn, one
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import Send, Step, on_keys, request
 from workloads.replies import Micros, field, ok
 
 ACCOUNTS = tuple(range(8))
@@ -77,6 +80,26 @@ def final(options: dict[str, Any]) -> Gen:
     return each_thread(one("read"))
 
 
+def _transfer_with(account: int) -> Step:
+    """Return a transfer that cannot overdraw: it takes 1 from the richest account, which may be ``account``."""
+
+    async def attempt(send: Send, _number: int) -> None:
+        balances = await send("read")
+        amounts = {name: balances.get(str(name)) for name in ACCOUNTS}
+        giver = max(ACCOUNTS, key=lambda name: amounts[name] if type(amounts[name]) is int else 0)
+        taker = account if account != giver else (account + 1) % len(ACCOUNTS)
+        await send("transfer", None, {"from": giver, "to": taker, "amount": 1})
+
+    return Step("transfer", attempt)
+
+
+def probe(operations: Sequence[Operation]) -> list[Step]:
+    """Read all accounts, and transfer money to those whose last transfers failed."""
+    transfers = (done for done in operations if done.invoke.f == "transfer")
+    accesses = ((done.invoke.value[role], False, done) for done in transfers for role in ("from", "to"))
+    return on_keys(accesses, lambda _account: request("read"), _transfer_with)
+
+
 WORKLOAD = Workload(
     name="bank",
     doc="Transfers between eight accounts, each of which starts with a balance of 10. Finds wrong totals and "
@@ -86,6 +109,7 @@ WORKLOAD = Workload(
     client=BankClient,
     generator=generator,
     final=final,
+    probe=probe,
     reads=frozenset({"read"}),
     checkers=("bank", "stats", "availability", "progress"),
     requests=("write", "txn", "transfer"),

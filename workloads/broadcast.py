@@ -10,6 +10,7 @@ from workloads.generators import Gen
 from workloads.grow_only import READ_PERCENT, adds_and_reads, read_once
 from workloads.options import resolve
 from workloads.port import Call, Workload
+from workloads.probes import fixed, new_value, request
 from workloads.replies import Elements, field, ok
 
 OPTIONS = (READ_PERCENT,)
@@ -59,6 +60,7 @@ WORKLOAD = Workload(
     client=BroadcastClient,
     generator=generator,
     final=final,
+    probe=fixed(request("read"), new_value("broadcast")),
     reads=frozenset({"read"}),
     checkers=("set-full", "convergence", "stats", "availability", "progress"),
     requests=("topology", "broadcast", "read"),

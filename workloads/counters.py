@@ -11,6 +11,7 @@ from workloads.generators import Context, Gen, Spec, fn
 from workloads.grow_only import read_once
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import fixed, request
 from workloads.replies import field, ok
 
 OPTIONS = (
@@ -61,6 +62,7 @@ def _workload(name: str, low: int) -> Workload:
         client=CounterClient,
         generator=made,
         final=partial(final, name),
+        probe=fixed(request("read"), request("add", None, 1)),
         reads=frozenset({"read"}),
         checkers=("pn-counter", "convergence", "stats", "availability", "progress"),
         requests=("add", "read"),

@@ -8,6 +8,7 @@ from checkers.history import Op
 from workloads.generators import Gen, count, each_thread, limit
 from workloads.options import resolve
 from workloads.port import FINAL_REQUESTS, Call, Workload
+from workloads.probes import fixed, request
 from workloads.replies import field, ok
 
 
@@ -36,6 +37,7 @@ WORKLOAD = Workload(
     client=EchoClient,
     generator=generator,
     final=final,
+    probe=fixed(request("echo", None, "Please echo this")),
     reads=frozenset({"echo"}),
     checkers=("echo", "stats", "availability", "progress"),
     requests=("echo",),

@@ -9,6 +9,7 @@ from workloads.generators import Gen
 from workloads.grow_only import READ_PERCENT, adds_and_reads, read_once
 from workloads.options import resolve
 from workloads.port import Call, Workload
+from workloads.probes import fixed, new_value, request
 from workloads.replies import Elements, field, ok
 
 OPTIONS = (READ_PERCENT,)
@@ -42,6 +43,7 @@ WORKLOAD = Workload(
     client=GSetClient,
     generator=generator,
     final=final,
+    probe=fixed(request("read"), new_value("add")),
     reads=frozenset({"read"}),
     checkers=("set-full", "convergence", "stats", "availability", "progress"),
     requests=("add", "read"),

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
 from checkers.history import Op
+from checkers.operations import Operation
 from workloads.generators import PENDING, Context, Emission, Gen, concat, each_thread, invocation, one
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import Step, on_keys, request
 from workloads.replies import field, ok
 
 OPTIONS = (
@@ -139,6 +142,24 @@ def final(options: dict[str, Any]) -> Gen:
     return each_thread(concat(drain, one("committed", None, _names(o["keys"]))))
 
 
+def _send_to(key: str) -> Step:
+    return Step("send", lambda send, number: send("send", None, [["send", key, number]]))
+
+
+def _read_committed(key: str) -> Step:
+    return request("committed", None, [key])
+
+
+def probe(operations: Sequence[Operation]) -> list[Step]:
+    """Poll a log and send to it, read its committed offset, and repeat the last commit."""
+    sends = ((done.invoke.value[0][1], False, done) for done in operations if done.invoke.f == "send")
+    steps = on_keys(
+        sends, lambda key: request("poll", None, [["poll", [key]]]), _send_to, _read_committed, default="0"
+    )
+    commits = [done.invoke for done in operations if done.invoke.f == "commit"]
+    return [*steps, *(request("commit", None, op.value) for op in commits[-1:])]
+
+
 WORKLOAD = Workload(
     name="kafka",
     doc="Logs with committed offsets. Finds lost, duplicated and reordered messages, reused offsets and lost "
@@ -149,6 +170,7 @@ WORKLOAD = Workload(
     client=KafkaClient,
     generator=generator,
     final=final,
+    probe=probe,
     reads=frozenset({"poll", "committed"}),
     checkers=("kafka", "stats", "availability", "progress"),
     requests=("send", "poll", "commit_offsets", "list_committed_offsets"),

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
 from checkers.history import Op
+from checkers.operations import Operation
 from workloads.generators import Context, Gen, Spec, each_thread
 from workloads.holding import Holder, fields, on_private_keys, owner
 from workloads.late_holders import MS, PausingHolder
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import Send, Step
 from workloads.replies import field, ok
 
 OPTIONS = (
@@ -69,6 +72,17 @@ def final(options: dict[str, Any]) -> Gen:
     return on_private_keys(partial(_holder, resolve("lease", OPTIONS, options)))
 
 
+def probe(operations: Sequence[Operation]) -> list[Step]:
+    """Get and release a new lease. One of the run may rightly be held by a client whose response was lost."""
+    terms = next((done.invoke.value for done in operations if done.invoke.f == "grant"), None)
+
+    async def get_and_release(send: Send, number: int) -> None:
+        granted = await send("grant", -number, terms)
+        await send("release", -number, {"lease": granted["lease"]})
+
+    return [Step("grant", get_and_release)]
+
+
 WORKLOAD = Workload(
     name="lease",
     doc="Leases that expire unless they are renewed. Finds simultaneous holders and the acceptance of expired "
@@ -79,6 +93,7 @@ WORKLOAD = Workload(
     client=LeaseClient,
     generator=generator,
     final=final,
+    probe=probe,
     reads=frozenset(),
     checkers=("leases", "stats", "availability", "progress"),
     requests=("grant", "renew", "release", "use"),

@@ -15,6 +15,7 @@ from workloads.generators import PENDING, Context, Emission, Gen, Spec, invocati
 from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import of_transactions
 from workloads.replies import Micros, field, ok
 
 OPTIONS = (
@@ -102,6 +103,7 @@ WORKLOAD = Workload(
     client=TransactionClient,
     generator=generator,
     final=final,
+    probe=of_transactions("txn", "txn", "append"),
     reads=frozenset(),
     checkers=("list-append", "stats", "availability", "progress"),
     requests=("txn",),

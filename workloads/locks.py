@@ -19,6 +19,7 @@ from workloads.holding import SECOND, Holder, fields, on_private_keys, owner
 from workloads.late_holders import FormerHolder
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import Send, Step, fixed
 from workloads.replies import field, ok
 
 USES = Option(
@@ -133,6 +134,12 @@ def final(names: RequestNames, options: dict[str, Any]) -> Gen:
     return on_private_keys(partial(holder, o["use_percent"]))
 
 
+async def _acquire_and_release(send: Send, number: int) -> None:
+    """Use a new lock, because one of the run may rightly be held by a client whose response was lost."""
+    token = await send("acquire", -number)
+    await send("release", -number, None if token is None else {"token": token})
+
+
 def workload(names: RequestNames, judging: dict[str, Any], doc: str = "", protocol: str = "") -> Workload:
     """Build a lock-like workload. ``judging`` is the released name for its checker options."""
     return Workload(
@@ -142,6 +149,7 @@ def workload(names: RequestNames, judging: dict[str, Any], doc: str = "", protoc
         client=partial(LockClient, names),
         generator=partial(generator, names),
         final=partial(final, names),
+        probe=fixed(Step("acquire", _acquire_and_release)),
         reads=frozenset(),
         checkers=("lock", "stats", "availability", "progress"),
         requests=(names.acquire, names.release, names.use),

@@ -15,6 +15,7 @@ from checkers.history import Op
 from workloads.generators import PENDING, Context, Emission, Gen, each_thread, invocation
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import of_transactions
 from workloads.replies import Micros, field, ok
 
 OPTIONS = (Option("group_size", 3, 2, 20, "number of keys that are read together"),)
@@ -104,6 +105,7 @@ WORKLOAD = Workload(
     client=LongForkClient,
     generator=generator,
     final=final,
+    probe=of_transactions("read", "write", "w", value=1),
     reads=frozenset({"read"}),
     checkers=("long-fork", "stats", "availability", "progress"),
     requests=("txn",),

@@ -14,6 +14,7 @@ from workloads.generators import Gen
 from workloads.keys import Keys
 from workloads.options import resolve
 from workloads.port import Call, Workload
+from workloads.probes import of_registers
 from workloads.replies import ok
 
 OPTIONS = tuple(option for option in register.OPTIONS if option.name != "cas_percent")
@@ -48,6 +49,7 @@ WORKLOAD = Workload(
     client=LwwClient,
     generator=generator,
     final=final,
+    probe=of_registers("read", "write"),
     reads=frozenset({"read"}),
     checkers=("sessions", "crdt", "convergence", "stats", "availability", "progress"),
     requests=("read", "write"),

@@ -15,6 +15,7 @@ from workloads.generators import Context, Gen, Spec, fn
 from workloads.grow_only import read_once
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import fixed, request
 from workloads.replies import field, ok
 
 OPTIONS = (Option("remove_percent", 1, 0, 100, "percentage of operations that remove a member"),)
@@ -79,6 +80,7 @@ WORKLOAD = Workload(
     client=MembershipClient,
     generator=generator,
     final=final,
+    probe=fixed(request("read")),
     reads=frozenset({"read"}),
     checkers=("membership", "convergence", "stats", "availability", "progress"),
     requests=("members", "force_leave"),

@@ -12,6 +12,7 @@ from workloads.generators import Gen
 from workloads.keys import sweep
 from workloads.options import resolve
 from workloads.port import Call, Workload
+from workloads.probes import of_registers
 from workloads.replies import field, ok
 
 CRDT = "mv-register"
@@ -54,6 +55,7 @@ WORKLOAD = Workload(
     client=MvClient,
     generator=generator,
     final=final,
+    probe=of_registers("read", "write"),
     reads=frozenset({"read"}),
     checkers=("crdt", "convergence", "stats", "availability", "progress"),
     requests=("read", "write", CRDT),

@@ -6,17 +6,19 @@ operations of its own workload.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 import msgspec
 
 from checkers.history import NEMESIS, Op
+from checkers.operations import Operation
 from workloads import locks, lww_register, tasks
 from workloads.generators import Context, Emission, Gen, any_of, phases
 from workloads.options import resolve
 from workloads.port import Call, Workload
+from workloads.probes import Step
 
 NAME = "notes-tasks-locks"
 NOTES, LOCKS, TASKS = PARTS = (lww_register.WORKLOAD, locks.WORKLOADS[0], tasks.WORKLOAD)
@@ -65,6 +67,15 @@ def _each(make: Callable[[Workload], Any], options: dict[str, Any]) -> list[Gen]
     return [Own(part, make(part)({option.name: o[option.name] for option in part.options})) for part in PARTS]
 
 
+def _probe(operations: Sequence[Operation]) -> list[Step]:
+    steps = []
+    for part in PARTS:
+        assert part.probe is not None
+        own = [done for done in operations if part_of(done.invoke) is part]
+        steps += part.probe(own)
+    return steps
+
+
 SEES: dict[str, Callable[[Op], bool]] = {
     name: is_seen
     for part in PARTS
@@ -79,6 +90,7 @@ WORKLOAD = Workload(
     client=MixedClient,
     generator=lambda options: any_of(*_each(lambda part: part.generator, options)),
     final=lambda options: phases(*_each(lambda part: part.final, options)),
+    probe=_probe,
     reads=NOTES.reads | TASKS.reads,
     checkers=(*SEES, *SHARED),
     requests=tuple(dict.fromkeys(request for part in PARTS for request in part.requests)),

@@ -21,6 +21,7 @@ from workloads.generators import PENDING, Context, Emission, Gen, concat, each_t
 from workloads.grow_only import read_once
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
+from workloads.probes import Send, Step, fixed, new_value, of_registers, request
 from workloads.register import KEY_DOES_NOT_EXIST
 from workloads.replies import Elements, field, ok
 
@@ -176,6 +177,14 @@ def final(options: dict[str, Any]) -> Gen:
     return read_once()
 
 
+def _add_and_remove(key: int | None) -> Step:
+    async def attempt(send: Send, number: int) -> None:
+        await send("add", key, number)
+        await send("remove", key, number)
+
+    return Step("remove", attempt)
+
+
 WORKLOAD = Workload(
     name="or-set",
     doc="A set in which an add wins over a concurrent remove. Finds updates that are lost, undone or applied "
@@ -184,6 +193,7 @@ WORKLOAD = Workload(
     client=OrSetClient,
     generator=generator,
     final=final,
+    probe=fixed(request("read"), new_value("add"), _add_and_remove(None)),
     reads=frozenset({"read"}),
     checkers=("crdt", "convergence", "stats", "availability", "progress"),
     requests=("add", "remove", "read"),
@@ -212,6 +222,7 @@ NAMED_WORKLOAD = Workload(
     client=OrSetsClient,
     generator=named_generator,
     final=named_final,
+    probe=of_registers("read", "add", _add_and_remove),
     reads=frozenset({"read"}),
     checkers=WORKLOAD.checkers,
     requests=(*WORKLOAD.requests, NAMED),

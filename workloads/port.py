@@ -10,6 +10,7 @@ import msgspec
 from checkers.history import Op
 from splitbrain_loader.renamed import alias_fields
 from workloads.options import Option
+from workloads.probes import Probe
 
 FINAL_REQUESTS = 3
 """The number of requests per thread in the final phase of a stateless workload, to check that all nodes are up."""
@@ -86,6 +87,8 @@ class Workload(msgspec.Struct):
     """for the reference: what clients do, and which bugs that finds"""
     protocol: str = ""
     """for the reference: the fields of the requests and responses"""
+    probe: Probe | None = None
+    """the requests that prove, after the final reads, that the system still serves (workloads/probes.py)"""
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

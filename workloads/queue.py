@@ -10,6 +10,7 @@ from checkers.history import Op
 from workloads.generators import PENDING, Context, Emission, Gen, Spec, count, each_thread, invocation
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
+from workloads.probes import fixed, new_value, request
 from workloads.replies import field, ok
 
 DEQUEUE_PERCENT = "dequeue_percent"
@@ -100,6 +101,7 @@ WORKLOAD = Workload(
     client=QueueClient,
     generator=generator,
     final=final,
+    probe=fixed(new_value("enqueue"), request("dequeue")),
     reads=frozenset(),
     checkers=("total-queue", "stats", "availability", "progress"),
     requests=("enqueue", "dequeue"),

@@ -7,6 +7,7 @@ end clients read every key at every node.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -17,6 +18,7 @@ from workloads.generators import PENDING, Context, Emission, Gen, invocation
 from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
+from workloads.probes import Send, Step, of_registers
 from workloads.replies import field, ok
 
 KEY_DOES_NOT_EXIST = 20
@@ -133,6 +135,16 @@ def final(options: dict[str, Any]) -> Gen:
     return sweep(lambda key: ("read", key, None), lambda op: op.value is not None, o["keys"])
 
 
+def write_and_cas(write: str, key: Any) -> Step:
+    """Return the probe's compare-and-set, which expects a value that it has just written."""
+
+    async def attempt(send: Send, number: int) -> None:
+        await send(write, key, number)
+        await send("cas", key, [number, number + 1])
+
+    return Step("cas", attempt)
+
+
 WORKLOAD = Workload(
     name="register",
     doc="Reads, writes and compare-and-sets of a few keys. Finds stale reads, lost updates and split brain.",
@@ -141,6 +153,7 @@ WORKLOAD = Workload(
     client=RegisterClient,
     generator=generator,
     final=final,
+    probe=of_registers("read", "write", partial(write_and_cas, "write")),
     reads=frozenset({"read"}),
     checkers=("linearizability", "stats", "availability", "progress"),
     requests=("read", "write", "cas"),

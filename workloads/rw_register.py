@@ -9,6 +9,7 @@ from workloads.keys import Keys
 from workloads.list_append import OPTIONS, TransactionClient, Transactions, read_all
 from workloads.options import resolve
 from workloads.port import Workload
+from workloads.probes import of_transactions
 
 
 def generator(options: dict[str, Any]) -> Gen:
@@ -32,6 +33,7 @@ WORKLOAD = Workload(
     client=TransactionClient,
     generator=generator,
     final=final,
+    probe=of_transactions("txn", "txn", "w"),
     reads=frozenset(),
     checkers=("rw-register", "stats", "availability", "progress"),
     requests=("txn",),

@@ -6,6 +6,7 @@ final phase, clients read every key at every node.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -16,6 +17,7 @@ from workloads.generators import PENDING, Context, Emission, Gen
 from workloads.keys import Keys, sweep
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
+from workloads.probes import Send, Step, of_registers
 from workloads.replies import ok
 
 OPTIONS = (
@@ -80,6 +82,14 @@ def final(options: dict[str, Any]) -> Gen:
     return sweep(lambda key: ("get", key, None), lambda op: op.value is not None, 4 * o["keys"])
 
 
+def _put_and_delete(key: Any) -> Step:
+    async def attempt(send: Send, number: int) -> None:
+        await send("put", key, number)
+        await send("delete", key)
+
+    return Step("delete", attempt)
+
+
 WORKLOAD = Workload(
     name="store",
     doc="Like `register`, but keys are also deleted. Finds stale reads, lost updates and split brain.",
@@ -88,6 +98,7 @@ WORKLOAD = Workload(
     client=StoreClient,
     generator=generator,
     final=final,
+    probe=of_registers("get", "put", partial(register.write_and_cas, "put"), _put_and_delete),
     reads=frozenset({"get"}),
     checkers=("linearizability", "stats", "availability", "progress"),
     requests=("read", "write", "cas", "delete"),

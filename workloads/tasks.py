@@ -7,18 +7,20 @@ they work (workloads/task_changes.py).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from checkers.history import Op
+from checkers.operations import Operation
 from checkers.runs.stats import answers
 from workloads.delayed_results import DelayedResults
 from workloads.generators import PENDING, Context, Emission, Gen, Spec, each_thread, invocation
 from workloads.generators.threads import EachThread
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
+from workloads.probes import Send, Step, request
 from workloads.replies import field, ok
 from workloads.task_changes import CHANGES, FINAL_CHANGES, Planner, is_optional
 
@@ -370,6 +372,23 @@ def final(options: dict[str, Any]) -> Gen:
     return Finishers(Finisher(o, (*FINAL_CHANGES, "add", "postpone", *first[1:])), Finisher(o, first))
 
 
+def probe(operations: Sequence[Operation]) -> list[Step]:
+    """List the claimed tasks, add one, and claim and finish one."""
+    claims = (done.invoke.value for done in operations if done.invoke.f == "claim")
+    lease_ms = max((claim["lease_ms"] for claim in claims), default=0)
+
+    async def claim_and_finish(send: Send, number: int) -> None:
+        task = await send("claim", None, {"holder": f"p{number}", "lease_ms": lease_ms})
+        if task is not None:
+            await send("done", task["name"], {"token": task["token"]})
+
+    return [
+        request("tasks", None, {"state": "claimed"}),
+        Step("add", lambda send, number: send("add", f"p{number}", {"after": []})),
+        Step("claim", claim_and_finish),
+    ]
+
+
 WORKLOAD = Workload(
     name="tasks",
     doc="Workers that claim tasks under leases. Finds tasks that are lost, finished twice or started before "
@@ -381,6 +400,7 @@ WORKLOAD = Workload(
     client=TaskClient,
     generator=generator,
     final=final,
+    probe=probe,
     reads=frozenset({"tasks"}),
     checkers=("tasks", "stats", "availability", "progress"),
     requests=("add", "claim", "renew", "done", "fail", "release", "tasks"),

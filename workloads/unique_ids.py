@@ -8,6 +8,7 @@ from checkers.history import Op
 from workloads.generators import Gen, each_thread, fn, limit
 from workloads.options import resolve
 from workloads.port import FINAL_REQUESTS, Call, Workload
+from workloads.probes import fixed, request
 from workloads.replies import field, ok
 
 
@@ -34,6 +35,7 @@ WORKLOAD = Workload(
     client=UniqueIdsClient,
     generator=generator,
     final=final,
+    probe=fixed(request("generate")),
     reads=frozenset(),
     checkers=("unique-ids", "stats", "availability", "progress"),
     requests=("generate",),

@@ -49,7 +49,7 @@ class Excuse(Enum):
     ELECTING = "elections kept failing", lambda c: not c.is_owed
     """votes can split several times (``Health.extended``)"""
     UNREADY = "a node that they needed was not ready", lambda c: not c.is_ready
-    """a node may be recovering, catching up, or waiting for the initial nodes' data (``Rule._ready``)"""
+    """a node may be recovering or catching up (``Rule._ready``)"""
 
     def __init__(self, why: str, applies: Callable[[Context], bool]) -> None:
         self.why, self.applies = why, applies

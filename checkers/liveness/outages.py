@@ -19,7 +19,6 @@ from checkers.liveness.quorums import CONTESTED, Health, Quorum
 from checkers.liveness.service import Ending, Failure, Streak
 from checkers.liveness.streaks import error_text
 from checkers.liveness.timeline import Timeline
-from checkers.result import Tolerated
 from checkers.stepwise import SECOND, names
 
 OVERDUE_MIN = 3
@@ -36,8 +35,6 @@ class Outage(NamedTuple):
     quorum: Quorum
     healthy: int
     overdue: list[Failure]
-    telling: Failure | None = None
-    """This request's error describes the outage, in place of the timeout of the last overdue one."""
 
     @property
     def failed(self) -> list[Failure]:
@@ -62,7 +59,7 @@ class Outage(NamedTuple):
             "since_ns": max(served, min(failure.sent for failure in failed)),
             "until_ns": max(failure.ended for failure in failed),
             "allowance_ns": self.overdue[0].sent - self.healthy,
-            "error": error_text((self.telling or self.overdue[-1]).error),
+            "error": error_text(self.overdue[-1].error),
             **({"groups": list(self.streak.needs)} if self.streak.needs else {}),
         }
 
@@ -81,11 +78,10 @@ class Rule:
         self._known: dict[tuple[int, int, tuple[str, ...]], list[Quorum]] = {}
         self._excused: dict[int, str] = {}
         """index of a request -> why it was excused"""
-        self._passed_on: set[int] = set()
-        self._unproved: set[int] = set()
-        """overdue requests of the streaks in which some node was asked too rarely"""
         self._gaps: list[tuple[int, int, str]] = []
         """(from, until, why) of the times in which the whole cluster was excused from a kind of request"""
+        self.overlong: tuple[Streak, Excuse] | None = None
+        """an outage of the cluster or a node whose excuse has lasted for ``CONTESTED`` allowances"""
 
     def quorums(self, first: int, last: int, needs: tuple[str, ...] = ()) -> list[Quorum]:
         """Return the quorums of an interval, which are the same as long as it covers the same changes."""
@@ -114,7 +110,6 @@ class Rule:
             if not self.quorums(failure.sent - self._allowance, failure.ended, streak.needs):
                 found = previous = None
             if not self._owing(streak, failure, failure.sent - self._allowance):
-                self._note_if_passed_on(streak, failure)
                 continue
             first = self._health.extended(failure.sent - self._allowance, failure.sent)
             owing = self._owing(streak, failure, first) if first >= counted else []
@@ -125,9 +120,7 @@ class Rule:
             context = Context(is_owed=bool(owing), is_ready=quorum is not None)
             if excuse := failure.excuse or excuse_for(context):
                 if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
-                    self._excused[failure.op] = excuse.why
-                    if streak.node is None and streak.key is None:
-                        self._gaps.append(((previous or failure).sent, failure.ended, excuse.why))
+                    self._note_excuse(streak, failure, excuse, (previous or failure).sent, start)
             elif quorum is not None:
                 found = found or Outage(streak, quorum, first, [])
                 found.overdue.append(failure)
@@ -136,27 +129,21 @@ class Rule:
             previous = failure
         return None
 
-    def _note_if_passed_on(self, streak: Streak, failure: Failure) -> None:
-        """Remember a request that a quorum would have owed, had a spare not rejected it before it timed out."""
-        first = failure.sent - self._allowance
-        unrejected = failure._replace(ending=Ending.TIMED_OUT)
-        if failure.ending is Ending.PASSED_ON and self._owing(streak, unrejected, first):
-            self._passed_on.add(failure.op)
+    def _note_excuse(self, streak: Streak, failure: Failure, excuse: Excuse, since: int, start: int) -> None:
+        """Remember an excused failure that covers the time ``since``, in an outage that began at ``start``."""
+        self._excused[failure.op] = excuse.why
+        if streak.key is not None:
+            return
+        if streak.node is None:
+            self._gaps.append((since, failure.ended, excuse.why))
+        first = failure.sent - CONTESTED * self._allowance
+        if self.overlong is None and first >= start and any(self._stalled(streak, failure, first)):
+            self.overlong = streak, excuse
 
-    def tolerated(self) -> list[Tolerated]:
-        """Return the requests that were not held against a quorum, because its leader may not have received them."""
-        passed_on = (
-            "after the grace period, a request was rejected by a spare or removed node and then timed out, "
-            "possibly at another node that was down or cut off"
-        )
-        example = f"the first is op {min(self._passed_on)}" if self._passed_on else ""
-        unproved = (
-            "a request failed after the grace period, but a node or key was asked too rarely for a proof"
-        )
-        return [
-            Tolerated("rejected-by-spare", len(self._passed_on), passed_on, example=example),
-            Tolerated("rarely-asked", len(self._unproved), unproved, example="raise `rate` to decide"),
-        ]
+    def is_owed(self, streak: Streak) -> bool:
+        """Return whether a quorum should have served the last request of some node, given the time to recover."""
+        last = {failure.node: failure for failure in streak.failures}
+        return any(self._owing(streak, failure, failure.sent) for failure in last.values())
 
     def is_failing(self, streak: Streak, since: int) -> bool:
         """Return whether the failures from ``since`` on would prove an outage if there were no allowance."""
@@ -201,43 +188,28 @@ class Rule:
         for quorum in quorums:
             behind = health.positions.catching_up(quorum.nodes, first, failure.ended)
             ready = health.recovered(quorum, self._faults, first, failure.ended, behind)
-            if (
-                ready
-                and (self._asks_all or failure.node in ready.nodes)
-                and not self._may_wait(ready, failure)
-            ):
+            if ready and (self._asks_all or failure.node in ready.nodes):
                 return ready
         return None
 
-    def _relapsed(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
-        """Return a quorum that has been healthy since ``first``, for so long that readiness no longer excuses it.
-
-        It is still excused while a node catches up, or if its only unready nodes have never been ready since they
-        started. Those may need a node that is down, and are left to ``never-ready``.
-        """
+    def _stalled(self, streak: Streak, failure: Failure, first: int) -> Iterator[Quorum]:
+        """Yield the quorums that have been healthy since ``first``, and in which no node has been catching up."""
         positions, last = self._health.positions, failure.ended
         starts = range(first, failure.sent, self._allowance // 2)
         for quorum in self._owing(streak, failure, first):
-            if not any(self._health.has_relapsed(node, first, last) for node in quorum.nodes):
-                continue
             steady = [node for node in quorum.nodes if not positions.starts_over(node, first, last)]
             if not any(positions.catching_up(steady, at, at + self._allowance) for at in starts):
+                yield quorum
+
+    def _relapsed(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
+        """Return a quorum that has stalled since ``first``, for so long that readiness no longer excuses it.
+
+        Nodes that have never been ready since they started may need one that is down, so they prove no outage.
+        """
+        for quorum in self._stalled(streak, failure, first):
+            if any(self._health.has_relapsed(node, first, failure.ended) for node in quorum.nodes):
                 return quorum
         return None
-
-    def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:
-        """Return whether a replica that never reports its readiness may be waiting for the initial nodes' data."""
-        health = self._health
-        if not self.options.get("eventual") or health.unready or failure.ending is not Ending.REJECTED:
-            return False
-        has_data = failure.others >= 0 and failure.node in health.lives.throughout(
-            failure.others, failure.sent
-        )
-        return (
-            bool(quorum.missing)
-            and not has_data
-            and 2 * len(quorum.members & health.founders) <= len(health.founders)
-        )
 
     def _is_complete(self, outage: Outage, quorum: Quorum, *, idle: bool) -> bool:
         """Return whether an outage is proved, with ``quorum`` healthy at its latest overdue request.
@@ -246,10 +218,7 @@ class Rule:
         such as a change of views. So if a node may have led, each one must have failed for half an allowance.
         """
         streak, overdue = outage.streak, outage.overdue
-        if not self._proves(streak, overdue, quorum):
-            return False
-        if self._may_be_brief(streak, overdue[-1]):
-            self._unproved.update(failure.op for failure in overdue)
+        if not self._proves(streak, overdue, quorum) or self._may_be_brief(streak, overdue[-1]):
             return False
         if idle or not self._health.may_have_leader(quorum, outage.healthy, overdue[-1].ended):
             return True
@@ -259,10 +228,7 @@ class Rule:
             if failure.ended >= outage.healthy + half:  # before that, the leader may not have been elected
                 began[failure.node] = min(failure.sent, began.get(failure.node, failure.sent))
         lasting = {failure.node for failure in overdue if failure.ended - began[failure.node] >= half}
-        if self._witnesses(streak, overdue, quorum) <= lasting:
-            return True
-        self._unproved.update(failure.op for failure in overdue)
-        return False
+        return self._witnesses(streak, overdue, quorum) <= lasting
 
     def _may_be_brief(self, streak: Streak, last: Failure) -> bool:
         """Return whether a key, node or operation that was served again may have failed only briefly at ``last``.

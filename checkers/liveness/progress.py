@@ -7,7 +7,7 @@ The trace is read only if some requests failed for long.
 from __future__ import annotations
 
 import math
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
 from checkers import options as shared
@@ -26,26 +26,24 @@ from checkers.declarations import (
     Severity,
     Topic,
 )
-from checkers.errors import is_timeout
 from checkers.exemptions import with_exemptions
-from checkers.faults import FINAL, MAIN, PHASE, Fault
+from checkers.faults import FINAL, MAIN, PHASE, PROBE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds
 from checkers.history import Op
 from checkers.liveness.contention import HELD, Contention
 from checkers.liveness.excuses import Excuse
 from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
 from checkers.liveness.pace import Window
-from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
+from checkers.liveness.proof import Proof, Unmet
+from checkers.liveness.quorums import CONTESTED, KINDS, REAL_TIME_S, STEPS, Health
 from checkers.liveness.recovery import Recovering, Recovery
-from checkers.liveness.rejecting_nodes import RejectingNodes
 from checkers.liveness.required_service import longest_with_quorum
-from checkers.liveness.service import Failure, Streak, is_served
-from checkers.liveness.streaks import Streaks
+from checkers.liveness.service import Streak, is_served
+from checkers.liveness.streaks import Streaks, error_text
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
-from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated, partly_checked
+from checkers.result import SHORT_FAULTS, Anomaly, Result, partly_checked
 from checkers.running import Running
-from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, widest_span
 
 NEEDS = OptionType(
@@ -118,7 +116,7 @@ class Progress(Running):
         self._nemesis = Disturbances()
         self._contention = Contention(self._allowance, int(self.option("grace_ms") * MS))
         self._streaks = Streaks(self.options, self._allowance)
-        self._rejecting = RejectingNodes()
+        self._proof = Proof()
         self._trace: Iterable[TraceEvent] = ()
         self._asked: set[str | None] = set()
         self._begin = self._end = self._operations = self._served = self._clients = 0
@@ -143,6 +141,9 @@ class Progress(Running):
 
     def disturbed(self, op: Op, position: int) -> None:
         del position
+        if op.f == PROBE and self._final is not None:
+            self._probed(op)
+            return
         self._nemesis.observe(op)
         self._streaks.interrupt()
         value = op.value if isinstance(op.value, dict) else {}
@@ -161,6 +162,16 @@ class Progress(Running):
             self._pace = Window(op.time + self._allowance)
             self._contention.healed(op.time)
             self._recovering[value["fault"]] = Recovering(op.time, self._limit)
+
+    def _probed(self, op: Op) -> None:
+        """Add an attempt of the proof of service. A success also ends the streaks of such requests."""
+        attempt = self._proof.add(op)
+        if op.error is None:
+            invoke = Op(
+                op.index, attempt.sent, op.process, "invoke", attempt.f, op.key, attempt.value, op.node
+            )
+            self._streaks.succeeded(invoke, op)
+            self._last_served = op.time
 
     def began(self, op: Op, position: int) -> None:
         del position
@@ -183,13 +194,9 @@ class Progress(Running):
         self._contention.ended(invoke, op)
         if self._pace is not None and self._final is None and not conflict:
             self._pace.add(invoke, op, served=served)
-        is_final = self._final is not None
         if not served and conflict != HELD:
             self._streaks.failed(invoke, op, is_contended=bool(conflict))
-            if is_final:
-                self._rejecting.failed_finally(op.node or invoke.node, op)
             return
-        self._rejecting.served(op.node or invoke.node, is_final=is_final)
         self._streaks.succeeded(invoke, op)
         self._served += 1
         self._last_served = op.time
@@ -230,32 +237,29 @@ class Progress(Running):
         streaks = [self._streaks.excuse_chance(streak) for streak in suspects]
         demand = self._unmet_demand(faults)
         found = self._slow_recoveries()
-        if not (found or streaks or demand) and self._last_served >= faults.calm:
+        unmet = list(self._proof.unmet())
+        if not (found or streaks or demand or unmet) and self._last_served >= faults.calm:
             return self._valid(faults, coverage)
         health = self._health(faults, self.options, self._trace)
         rule = Rule(self.options, self._allowance, health, faults)
-        found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health, faults)
+        found += (
+            self._outages(streaks, rule, faults)
+            or self._failed_probes(unmet, rule, faults)
+            or self._slowness(demand, rule, health, faults)
+        )
         if found:
             result = Result("invalid", self.name, found, found[0].explanation, coverage)
         elif self._is_quorum_lost(streaks, rule, faults):
             note = "no progress was required at the end: the permanent faults left no healthy quorum"
             result = Result("valid" if self._served else "unknown", self.name, why=note, coverage=coverage)
-        elif why := self._why_unknown(streaks, rule, health, faults):
+        elif why := self._why_unproven(unmet, rule) or self._why_unknown(streaks, rule, health, faults):
             result = Result("unknown", self.name, why=why, coverage=coverage)
         else:
-            result = tolerating(
-                self._valid(faults, coverage), *self._unserved(streaks, faults), *rule.tolerated()
-            )
+            result = self._valid(faults, coverage)
         result = partly_checked(result, health.skipped)
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
 
     def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:
-        result = self._noting_short_faults(faults, coverage)
-        if any(fault.family == "membership" for fault in self._nemesis.faults()):
-            return result  # a node that has been removed rejects requests, too
-        return tolerating(result, *self._rejecting.tolerated())
-
-    def _noting_short_faults(self, faults: Timeline, coverage: dict[str, Any]) -> Result:
         """Return a valid result, with a note if all faults were too short for an outage during them to count."""
         if self._main is None or not faults.changes:
             return Result("valid", self.name, coverage=coverage)
@@ -272,18 +276,6 @@ class Progress(Running):
             f"`kill:one:{math.ceil(self._allowance / SECOND) + 4}s`"
         )
         return Result("valid", self.name, why=why, coverage=coverage, reason=SHORT_FAULTS)
-
-    def _unserved(self, streaks: list[Streak], faults: Timeline) -> Iterator[Tolerated]:
-        """Describe each type of request that was never served again by working nodes, but too rare for a proof."""
-        for streak in streaks:
-            late = [
-                failure
-                for failure in streak.failures
-                if faults.calm < failure.sent - self._allowance <= failure.others and not failure.excuse
-            ]
-            if streak.is_open and _is_operation(streak) and len(late) >= OVERDUE_MIN:
-                what = f"{streak.kind} failed until the end, but too rarely to prove an outage"
-                yield Tolerated("unserved", len(late), what, example="raise `rate` or `time_limit` to decide")
 
     def _health(self, faults: Timeline, options: Mapping[str, Any], trace: Iterable[TraceEvent]) -> Health:
         health = Health(options, self._allowance // STEPS)
@@ -329,9 +321,11 @@ class Progress(Running):
             if streak.is_narrow and any(_covers(outage.streak, streak) for outage in found):
                 continue
             total = self._is_total(streak, faults)
-            idle = total or (self._is_final(streak) and streak.since <= faults.calm and not streak.is_narrow)
+            # Without a proof of service, the final requests are the only evidence of how the run ended.
+            is_last_word = self._is_final(streak) and not (streak.is_narrow or self._proof.has_begun)
+            idle = total or (is_last_word and streak.since <= faults.calm)
             if outage := rule.outage(streak, begin, idle=idle, total=total):
-                found.append(outage._replace(telling=self._telling_failure(outage, streaks)))
+                found.append(outage)
         keys = [outage for outage in found if outage.streak.key is not None]
         dead = {outage.streak.key for outage in keys}
         wider = [outage for outage in found if _is_wider(outage, dead, streaks)]
@@ -340,23 +334,44 @@ class Progress(Running):
         stopped = [anomaly for anomaly in anomalies if anomaly.type == "no-progress-after-heal"]
         return stopped[:1] or sorted(anomalies, key=lambda anomaly: self.anomalies.index(anomaly.type))
 
-    def _telling_failure(self, outage: Outage, streaks: list[Streak]) -> Failure | None:
-        """Return the last failure that says why the only node never served again, if a timeout proved that.
+    def _failed_probes(self, unmet: list[Unmet], rule: Rule, faults: Timeline) -> list[Anomaly]:
+        """Return the outages that the proof of service met. Its client asked every node, until the end."""
+        owed = (streak for streak, may_be_backup in unmet if not may_be_backup)
+        outages = (rule.outage(streak, 0, total=True) for streak in owed)
+        anomalies = [self._anomaly(outage, rule, faults) for outage in outages if outage]
+        for anomaly in anomalies:
+            anomaly.explanation += ". One client alone sent these requests, after the final reads"
+        return anomalies
 
-        A broken node may be so slow to fail that only patient requests, such as the final reads, get its error.
-        Among several nodes, an error may be a backup's, which says nothing about the timeout.
-        """
-        proof = outage.overdue[-1]
-        is_only_node = self._asked == {proof.node}
-        if not (is_only_node and self._last_served < proof.sent and is_timeout(proof.error)):
-            return None
-        later = (failure for streak in streaks for failure in streak.failures if failure.sent >= proof.sent)
-        telling = (failure for failure in later if failure.error and not is_timeout(failure.error))
-        return max(telling, key=lambda failure: failure.ended, default=None)
+    def _why_unproven(self, unmet: list[Unmet], rule: Rule) -> str:
+        """Return an explanation if the proof of service failed, or an outage was excused for too long; else ""."""
+        for streak, may_be_backup in unmet:
+            if not rule.is_owed(streak):
+                continue
+            error = error_text(streak.failures[-1].error)
+            if may_be_backup:
+                return (
+                    f"{streak.node} kept rejecting {streak.kind} that another node served ({error}). If nodes may "
+                    "do that, promise `followers_reject=true`. If not, promise `followers_reject=false`"
+                )
+            return (
+                f"{streak.node or 'the cluster'} served no {streak.kind} after the final reads ({error}), but may "
+                "still have been recovering. Check the node logs, or increase `recovery_s`"
+            )
+        if rule.overlong is None or not self._proof.has_begun:
+            return ""
+        streak, excuse = rule.overlong
+        advice = "If the system need not serve then, lower `may_fail` or increase `recovery_s`"
+        if excuse is Excuse.IMPATIENT:
+            advice = "Increase `op_timeout`, or the client's own timeout"
+        return (
+            f"{streak.node or 'the cluster'} served no {streak.kind} for {CONTESTED} times the recovery limit of "
+            f"{seconds(self._allowance)} although a quorum was up, and {excuse.why}. {advice}"
+        )
 
     def _anomaly(self, outage: Outage, rule: Rule, faults: Timeline) -> Anomaly:
         streak, data = outage.streak, outage.facts()
-        recovered = faults.calm + self._allowance
+        recovered = min(faults.calm + self._allowance, self._proof.since - 1)
         for_good = (
             streak.is_open and not streak.is_narrow and faults.is_healed and data["until_ns"] > recovered
         )
@@ -401,7 +416,7 @@ class Progress(Running):
             if self._operations == self._at_heal[0]:
                 return f"no operations were invoked {since}"
             return f"no operation succeeded {since}; {advice}"
-        for streak in streaks:
+        for streak in () if self._proof.has_begun else streaks:
             if self._is_undecided(streak, rule, faults):
                 where = f" at {streak.node}" if streak.node else ""
                 where += "" if streak.key is None else f" on key {canonical(streak.failures[0].key).decode()}"

@@ -14,6 +14,7 @@ For the report's chart, ``coverage["curve"]`` groups updates into time buckets a
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -23,7 +24,7 @@ import msgspec
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.exemptions import Exemption, with_exemptions
-from checkers.faults import away
+from checkers.faults import PROBE, away
 from checkers.formatting import quantiles_ms, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -117,6 +118,7 @@ class Spreading(FaultAware):
             calm[gone.isdisjoint((nodes[origin], nodes[place]))].longest(first, last)
             for first, last, _, _, place, origin in self._lags
         ]
+        self._forget_probe()
         missing = sum((self._everybody & ~update.holders).bit_count() for update in self._open.values())
         coverage: dict[str, Any] = {
             "updates": self._updates,
@@ -134,6 +136,13 @@ class Spreading(FaultAware):
         exemption = Exemption(slow - len(late), len(taken), "update receipt", "late while a fault was active")
         result = self._verdict(coverage, self._unknown(spread=bool(taken)))
         return with_exemptions(tolerating(result, self._never_learned(gone)), exemption)
+
+    def _forget_probe(self) -> None:
+        """Leave out the probe's updates that are still on their way, because the run ends right after them."""
+        began = next((op.value["sent"] for op in self._nemesis.ops if op.f == PROBE), math.inf)
+        earlier = {name: update for name, update in self._open.items() if update.time < began}
+        self._updates -= len(self._open) - len(earlier)
+        self._open = earlier
 
     def _never_learned(self, gone: frozenset[str]) -> Tolerated:
         """Describe the updates that some member never reported, other than the members that are ``gone``."""

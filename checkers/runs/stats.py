@@ -23,8 +23,7 @@ ANSWERS = frozenset({NO_SUCH_KEY, 21, 22})
 """error codes with which the system answered the request: no such key, key exists, precondition failed"""
 
 CONFLICT = 30
-CONFLICTS_PER_ANSWER = 10
-"""A transaction's conflict is service, but it gives the checkers no data. So only this many count for each answer."""
+"""A transaction's conflict is service, but it gives the checkers no data."""
 
 NO_NODE = 1
 SILENCE = frozenset({None, 0, NO_NODE, 13})
@@ -99,7 +98,7 @@ class Stats:
         served = _served(_at_running_nodes(found, record.history))
         if record.options.get("workload") == DRIVERS:
             served = _outside_outages(served, record.history)
-        done = _completed_normally(served)
+        done = sum(map(answered, served))
         why = self._complaint(rows, done, len(served), int(least * PPM), _reason(silent))
         if not why:
             return Result("valid", self.name, coverage=coverage)
@@ -124,13 +123,6 @@ class Stats:
                 f"{least / 10} %)"
             )
         return ""
-
-
-def _completed_normally(found: list[Operation]) -> int:
-    """Count the operations that were answered, and the conflicts up to ``CONFLICTS_PER_ANSWER``."""
-    done = sum(map(answered, found))
-    conflicts = sum(1 for o in found if o.completion and error_code(o.completion.error) == CONFLICT)
-    return done + min(conflicts, CONFLICTS_PER_ANSWER * done)
 
 
 def _may_have_standbys(found: list[Operation]) -> bool:

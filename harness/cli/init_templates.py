@@ -83,10 +83,12 @@ CLIENT = '''\
 import sys
 from pathlib import Path
 
+from splitbrain import Promises
 from splitbrain.adapters import HttpClient
 
 port = 8080
 programs = [sys.executable]  # clock faults apply to these
+__splitbrain__ = {"promises": Promises(followers_reject=True)}  # the backup rejects writes
 
 
 def command(place):

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from checkers.record import TraceEvent
-from checkers.requests import SETUP_CLIENT, named, ordinal, parse, plain_name
+from checkers.requests import OWN_CLIENTS, SETUP_CLIENT, named, ordinal, parse, plain_name
 from harness.diagnosis import prose
 
 _LABELLED_ID = re.compile(r"\bc[^\s~]* ?~\d+[+-]\d+:-?\d+")
@@ -18,7 +18,10 @@ def _request(identity: str) -> str:
     """Describe a client request id: ``c4:12`` gives ``client 4's 12th operation``."""
     if found := parse(str(identity)):
         return f"client {found[0]}'s {ordinal(found[1])} operation"
-    return "a setup request" if str(identity).startswith(f"{SETUP_CLIENT}:") else identity
+    client = str(identity).partition(":")[0]
+    if client == SETUP_CLIENT:
+        return "a setup request"
+    return "a request from Splitbrain itself" if OWN_CLIENTS.fullmatch(client) else identity
 
 
 def _update(identity: str) -> str:
@@ -35,7 +38,7 @@ def _without_label(identity: re.Match[str]) -> str:
 def with_plain_ids(text: str) -> str:
     """Spell out the ids in what nodes and their checks say: ``request c3:1`` gives ``request #1 of client 3``."""
     text = _LABELLED_ID.sub(_without_label, text)
-    text = re.sub(rf"\b{SETUP_CLIENT}:\d+\b", "from Splitbrain itself", text)
+    text = re.sub(rf"\b{OWN_CLIENTS.pattern}:\d+\b", "from Splitbrain itself", text)
     text = re.sub(r"\b(read|write) (c\d+:\d+)\b", r"\1 (request \2)", text)  # the number counts all requests
     text = re.sub(r"""(?<![\w"'])c(\d+):(\d+)\b""", r"#\2 of client \1", text)
     origins = set(re.findall(r"\b(n\d+)/([0-9a-f]{8}):", text))
@@ -68,7 +71,11 @@ def invariant_words(name: str) -> str:
 
 def client_words(name: str) -> str:
     """Name the sender of a request: ``c4`` gives ``client 4``."""
-    return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", plain_name(name))
+    return (
+        "Splitbrain itself"
+        if OWN_CLIENTS.fullmatch(name)
+        else re.sub(r"^c(?=\d+$)", "client ", plain_name(name))
+    )
 
 
 def alteration_words(data: dict[str, Any]) -> str:

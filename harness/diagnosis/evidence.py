@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from checkers.declarations import Evidence
+from checkers.faults import PROBE
 from checkers.record import TraceEvent
 from harness.diagnosis import prose, references
 from harness.diagnosis.case import Case
@@ -28,7 +29,14 @@ from harness.diagnosis.events import (
 from harness.diagnosis.exits import Exit, exit_at
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
-from harness.diagnosis.operations import Operation, contacted_node, end_time, error_of, history_indexes
+from harness.diagnosis.operations import (
+    Operation,
+    contacted_node,
+    end_time,
+    error_of,
+    history_indexes,
+    of_nemesis,
+)
 from harness.diagnosis.outages import Silence
 from harness.diagnosis.roles import LOOKS
 
@@ -314,12 +322,30 @@ def _of_outage(case: Case, found: Findings) -> Proof:
     stopped = list(_stopped_nodes(case, found))
     failed = [one for one in worst.operations if not is_ok(one)]
     last = [_failure(one, "later ") for one in failed[-1:] if _link(one) not in _links(beginning)]
-    essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last)]
+    essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last), *_failed_probe(case, worst)]
     details = ""
     if case.is_uncalibrated and found.blamed and not stopped and not worst.facts.absent:
         details = "If the system normally takes this long to recover, set --recovery-s."
     further = [*_last_leader(found), *last, *stopped[1:]]
     return Proof(essential or [_as_checked(case, worst, worst.damaged, worst.meaning)], further, details)
+
+
+def _failed_probe(case: Case, worst: Incident) -> list[Event]:
+    """Return a request of the proof of service that the outage still affected.
+
+    Its client is patient, so it may get an error where the others only timed out.
+    """
+    attempts = [op for op in of_nemesis(case.history) if op.f == PROBE]
+    shown = [op for op in attempts if op.index in worst.anomaly.op_indexes]
+    if not shown and all(op.error is not None for op in attempts):
+        shown = attempts
+    if not shown:
+        return []
+    op = shown[0]
+    error = prose.cut(prose.error(op.error), 140)
+    request = f"the only client's {op.value['f']} request to {op.node}"
+    text = f"after the final reads, {request} ended with \u201c{error}\u201d"
+    return [at_moment(op.time, text, references.to_history([op.index]), op.node or "")]
 
 
 def _links(events: Sequence[Event]) -> set[str]:

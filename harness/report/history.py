@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 
 from checkers.columns import INFO, NEMESIS, History
-from checkers.faults import PHASE, faults
+from checkers.faults import PHASE, PROBE, faults
 from checkers.result import Result
 from harness import old_imports
 from harness.diagnosis import prose
@@ -68,7 +68,7 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
 def _foreign_nemesis_functions(history: History) -> list[str]:
     """Return the names of nemesis operations recorded by another tool, which cannot be drawn as fault intervals."""
     ops = of_nemesis(history)
-    return [] if faults(ops) else sorted({op.f for op in ops} - {PHASE})
+    return [] if faults(ops) else sorted({op.f for op in ops} - {PHASE, PROBE})
 
 
 def timeline_rows(operations: Operations) -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""The phases of a run: startup, main phase under faults, healing, quiet period, final reads.
+"""The phases of a run: startup, main phase under faults, healing, quiet period, final reads, proof of service.
 
 The same coroutine runs in all environments.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import cast
 
 from checkers.faults import away
 from checkers.faults import faults as recorded_faults
@@ -26,12 +25,12 @@ from harness.running.clients.leader_routing import LeaderRouting
 from harness.running.clients.request_needs import RequestNeeds
 from harness.running.drivers.calls_without_faults import DriverCalls
 from harness.running.drivers.user_functions import Functions
+from harness.running.ending.proof_of_service import ProofOfService
 from harness.running.ending.quiet_period import awaited_write, ending_of, remaining
 from harness.running.ending.recovery_wait import (
     await_readiness,
     repeat_failed_reads,
     repeat_lagging_reads,
-    retry_writes,
 )
 from harness.running.faults.crash_point_counts import PointTally
 from harness.running.faults.nemesis_driver import AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
@@ -40,8 +39,6 @@ from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.self_checks import Attempts, Outcomes, raise_on, unhealed
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, Until
 from nodes.description import Translate
-from workloads.generators import Gen
-from workloads.generators.timing import TimeLimit
 
 SETUP_PROCESS = 1_000_000_000
 """The client that sends setup requests has this process number. Its requests are not recorded in the history."""
@@ -65,7 +62,7 @@ async def run_phases(
     start: bool = True,
     needs: RequestNeeds | None = None,
 ) -> None:
-    """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads.
+    """Run all phases, from starting the nodes (unless ``start`` is false) to the proof of service.
 
     Raises HarnessError if a self-check fails, and UsageError if the setup fails. If a defect of the system made the
     setup fail, the run ends without an error, and the checkers report that defect.
@@ -79,10 +76,10 @@ async def run_phases(
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     if not is_set_up:
         return
-    unsent = await run.main_phase()
-    gone = await run.recover(unsent)
+    await run.main_phase()
+    gone = await run.recover()
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
-    await run.final_reads(gone)
+    await run.final_phase(gone)
 
 
 class _Run:
@@ -193,8 +190,8 @@ class _Run:
             return True
         return await self._driver_calls.first()
 
-    async def main_phase(self) -> Gen:
-        """Run the clients and the faults until both have ended. Return the generator of the unsent operations."""
+    async def main_phase(self) -> None:
+        """Run the clients and the faults until both have ended."""
         cluster = self._cluster
         healed = cluster.mailbox()
 
@@ -208,14 +205,12 @@ class _Run:
         if self._driver_calls is not None:
             main = self._driver_calls.continued(main)
         main = self._ending.limited(main)
-        until_violation = Until(self._online_checks.over, main)
-        remainder = cast("Until", await self._interpreter.run(until_violation))
+        await self._interpreter.run(Until(self._online_checks.over, main))
         # From now on, a fault comes too late for any client to notice it. That is no mistake if the run lists its
         # operations with their times, or if it has no clients at all.
         if not self._planned.spec.operations and self._ledger.requests:
             self._nemesis.has_clients = False
         await cluster.receive(healed, None)
-        return remainder.gen
 
     async def _inject_faults(self) -> None:
         """Run the fault schedule, and then wait until the main phase may end."""
@@ -236,7 +231,7 @@ class _Run:
             on_progress(self._cluster.now(), len(self._ledger), awaited)
             await self._cluster.sleep_until(self._cluster.now() + PROGRESS_NS)
 
-    async def recover(self, unsent: Gen) -> frozenset[str]:
+    async def recover(self) -> frozenset[str]:
         """Give the system the time to recover and converge. Return the nodes that get no final reads."""
         planned = self._planned
         cluster = self._cluster
@@ -245,11 +240,6 @@ class _Run:
         if self._routing is not None:
             self._routing.end(gone)
         await cluster.tend()  # This makes the repairs that the system expects from its operator.
-        is_generated = not (spec.operations or spec.drivers)
-        # ``TimeLimit`` and ``Until`` only cut the main phase off. The workload's generator in them has more to send.
-        if isinstance(unsent, TimeLimit | Until) and is_generated and not gone:
-            writes = Until(self._online_checks.over, unsent.gen)
-            await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()
         permanently_away = away(recorded_faults(self._ledger.faults))
         await _await_detection(planned, cluster, permanently_away)
@@ -262,8 +252,8 @@ class _Run:
             )
         return gone
 
-    async def final_reads(self, gone: frozenset[str]) -> None:
-        """Read the final state, run the last checks, and verify that no fault is still in effect."""
+    async def final_phase(self, gone: frozenset[str]) -> None:
+        """Read the final state, run the last checks and the probe, and verify that no fault is still in effect."""
         planned = self._planned
         cluster = self._cluster
         spec = planned.spec
@@ -272,30 +262,42 @@ class _Run:
         if spec.operations or self._workload.final is not None:
             await self._interpreter.run(phase_requests.final(planned, cluster, gone))
         if not (spec.operations or spec.drivers):
-            unready = self._triggers.unready  # This set changes as nodes report their readiness.
             if not self._has_real_time_violation:
-                await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
-                await self._read_again_when_ready(gone)
+                await self._read_again_when_recovered(gone)
             quiet_until_ns = self._ending.quiet_until_ns
             await repeat_lagging_reads(
                 planned, cluster, self._ledger, self._interpreter, gone, quiet_until_ns
             )
         final_calls = None if self._driver_calls is None else self._driver_calls.final
         await self._functions.finish(final_calls)
+        if planned.workload.probe is not None and not self._online_checks.over():
+            new_caller = caller_of(planned, cluster)
+            await ProofOfService(planned, cluster, self._ledger, new_caller, self._triggers.unready).run()
         self._is_over = True
         await cluster.refresh()
         states = await cluster.observe()
         raise_on(unhealed(self._ledger.faults, states, links_before, cluster.links()))
 
-    async def _read_again_when_ready(self, gone: frozenset[str]) -> None:
-        """Wait for unready members, and repeat the final reads. A history ends with its last request."""
+    async def _read_again_when_recovered(self, gone: frozenset[str]) -> None:
+        """Wait until failed reads are served and the members are ready, and then repeat all the final reads.
+
+        A sweep of the keys ends early if its reads fail, and a history ends with its last request.
+        """
         planned = self._planned
         cluster = self._cluster
         if self._workload.final is None:
             return
+        unready = self._triggers.unready  # This set changes as nodes report their readiness.
+        repeat = partial(
+            repeat_failed_reads, planned, cluster, self._ledger, self._interpreter, gone, unready
+        )
+        has_recovered = await repeat()
         members = remaining(cluster, self._ledger)
-        if await await_readiness(planned, cluster, self._ledger, members, self._triggers.unready):
+        has_waited = await await_readiness(planned, cluster, self._ledger, members, unready)
+        if has_recovered or has_waited:
             await self._interpreter.run(phase_requests.final(planned, cluster, gone))
+        if has_recovered:
+            await repeat()
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:

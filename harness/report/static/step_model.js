@@ -3,7 +3,9 @@ const STEP_PAYLOADS = new Map([...document.querySelectorAll("script[data-steps]"
 const CLIENTS = "clients";
 // Splitbrain prepares a cluster with requests from this client (checkers/requests.py). They are not in the history.
 const SETUP_CLIENT = "c1000000000";
-const partyName = (name) => (name === SETUP_CLIENT ? "setup" : name);
+// Nor are those of the probe, which follows the final reads.
+const PROBE_CLIENTS = /^c11\d{8}$/;
+const partyName = (name) => (name === SETUP_CLIENT ? "setup" : PROBE_CLIENTS.test(name) ? "probe" : name);
 // A longer causal past opens with only its key steps.
 const PAST_SHOWN_MAX = 120;
 const SCOPES = {

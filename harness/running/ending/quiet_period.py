@@ -171,12 +171,16 @@ def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[
 
 def remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
     """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
-    faults = recorded_faults(ledger.faults)
+    members = cluster.nodes if has_unknown_members(ledger) else cluster.members
+    gone = away(recorded_faults(ledger.faults))
+    return [node for node in members if node not in gone]
+
+
+def has_unknown_members(ledger: Ledger) -> bool:
+    """Return whether a change of members was left unfinished."""
     membership_steps: list[str] = []
-    for fault in faults:
+    for fault in recorded_faults(ledger.faults):
         if fault.family == "membership":
             membership_steps += fault.evidence.get("changes", ())
             membership_steps += fault.evidence.get("undone", ())
-    members = cluster.members if UNFINISHED.isdisjoint(membership_steps) else cluster.nodes
-    gone = away(faults)
-    return [node for node in members if node not in gone]
+    return not UNFINISHED.isdisjoint(membership_steps)

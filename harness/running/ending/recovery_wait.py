@@ -7,15 +7,13 @@ lack acknowledged writes.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-
-import msgspec
+from collections.abc import Collection
 
 from checkers import registry as checkers
-from checkers.history import NEMESIS, Op
-from checkers.liveness import outages, quorums
+from checkers.history import Op
+from checkers.liveness import quorums
 from checkers.liveness.service import Failure, Streak, is_served
-from checkers.liveness.streaks import Streaks
+from checkers.liveness.streaks import Streaks, only_reads
 from checkers.record import Record
 from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
@@ -25,39 +23,14 @@ from harness.planning.subject import role_options
 from harness.planning.timeouts import allowance_s
 from harness.running.clients import phase_requests
 from harness.running.clients.client_threads import Interpreter
-from harness.running.clients.phase_requests import is_written
+from harness.running.ending.patience import Patience
 from harness.running.recording.history_checksums import Ledger
 from harness.runtime import Runtime
-from workloads.generators import Context, Emission, Gen, script, time_limit
+from workloads.generators import script
 from workloads.invocation import Invocation
 
-ROUNDS_PER_ALLOWANCE = quorums.STEPS
-"""Failed reads are repeated this often within one allowance, which is the resolution of the liveness checkers."""
-OVERDUE_ROUNDS = outages.OVERDUE_MIN
-"""Reads that fail in this many rounds after the allowance has passed prove an outage."""
 UNREADY_ALLOWANCES = quorums.CONTESTED
 """A node that is not ready gets this many allowances, as it does from the checker ``catch-up``."""
-
-
-class _UntilWritten(msgspec.Struct, frozen=True):
-    """A generator that yields the operations of ``gen`` until a write is served."""
-
-    reads: frozenset[str]
-    gen: Gen
-    is_over: bool = False
-
-    def op(self, ctx: Context) -> Emission:
-        if self.is_over:
-            return None
-        emission = self.gen.op(ctx)
-        if emission is None:
-            return None
-        op, rest = emission
-        return op, _UntilWritten(self.reads, rest)
-
-    def update(self, ctx: Context, op: Op) -> Gen:
-        is_over = self.is_over or is_written(op, self.reads)
-        return _UntilWritten(self.reads, self.gen.update(ctx, op), is_over)
 
 
 def write_patience_ns(planned: Plan) -> int:
@@ -65,81 +38,48 @@ def write_patience_ns(planned: Plan) -> int:
     return int(2 * (allowance_s(planned) + planned.spec.op_timeout) * SECOND)
 
 
-async def retry_writes(
-    planned: Plan, runtime: Runtime, ledger: Ledger, interpreter: Interpreter, main: Gen
-) -> None:
-    """Resume the generator ``main`` if no write has succeeded since the last fault, and requests have been failing.
-
-    The final requests only read, so a system that comes back read-only would otherwise pass.
-    """
-    reads = planned.workload.reads
-    if any(is_written(op, reads) for op in ledger.since_last_fault):
-        return
-    if not _has_failure_since_last_write(ledger.ops, reads):
-        return
-    due_ns = ledger.last_fault_ns + write_patience_ns(planned)
-    if runtime.now() < due_ns:
-        await interpreter.run(time_limit(due_ns - runtime.now(), _UntilWritten(reads, main)))
-
-
-def _has_failure_since_last_write(ops: Sequence[Op], reads: frozenset[str]) -> bool:
-    for op in reversed(ops):
-        if is_written(op, reads):
-            return False
-        is_completion = op.process != NEMESIS and op.type != "invoke"
-        if is_completion and not is_served(op):
-            return True
-    return False
-
-
 async def await_allowance(planned: Plan, runtime: Runtime, ledger: Ledger, gone: Collection[str]) -> None:
     """Delay the final requests until the allowance has passed, if the main phase ended in failures."""
     due_ns = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
-    if runtime.now() < due_ns and _unserved(planned, ledger, gone, with_keys_at_one_node=False):
+    if runtime.now() < due_ns and _unserved(planned, ledger, gone, with_single_keys=False):
         await runtime.sleep_until(due_ns)
 
 
 async def repeat_failed_reads(
     planned: Plan,
-    runtime: Runtime,
+    cluster: Cluster,
     ledger: Ledger,
     interpreter: Interpreter,
     gone: Collection[str],
     unready: Collection[str],
-) -> None:
+) -> bool:
     """Repeat the final reads that failed until they are served, or have failed for long enough for a verdict.
 
-    ``unready`` is a live set of the nodes that are not ready: the caller updates it while this function waits.
+    ``unready`` is a live set, as for ``Patience``. Return whether reads had failed, and have now been served.
     """
-    allowance_ns = int(allowance_s(planned) * SECOND)
-    began_ns = runtime.now()
     # The last op of the nemesis marks the start of the final phase.
     final_phase_index = ledger.faults[-1].index
     clients = planned.spec.clients()
-    allowance_began_ns = began_ns
-    last_allowance_begins_ns = began_ns + (UNREADY_ALLOWANCES - 1) * allowance_ns
-    overdue_rounds = 0
-    while overdue_rounds < OVERDUE_ROUNDS:
+    patience = Patience(planned, cluster, [node for node in cluster.nodes if node not in gone], unready)
+    has_repeated = False
+    while True:
         reads = [
             op
-            for op in _unserved(planned, ledger, gone, with_keys_at_one_node=True)
-            if op.index > final_phase_index and op.f in planned.workload.reads
+            for op in _unserved(planned, ledger, gone, with_single_keys=True)
+            if op.index > final_phase_index and only_reads(op, planned.workload.reads)
         ]
         if not reads:
-            return
-        await runtime.sleep_until(runtime.now() + allowance_ns // ROUNDS_PER_ALLOWANCE)
-        # While a node is not ready, the allowance starts anew.
-        if any(node not in gone for node in unready):
-            allowance_began_ns = min(runtime.now(), last_allowance_begins_ns)
-        if runtime.now() > allowance_began_ns + allowance_ns:
-            overdue_rounds += 1
+            return has_repeated
+        if not await patience.next_round():
+            return False
+        has_repeated = True
         repeated = (
             Invocation(
                 at_us=0, client=int(op.process) % clients, f=op.f, key=op.key, value=op.value, node=op.node
             )
             for op in reads[:clients]
         )
-        await interpreter.run(script(repeated, runtime.now()))
+        await interpreter.run(script(repeated, cluster.now()))
 
 
 async def await_readiness(
@@ -147,14 +87,14 @@ async def await_readiness(
 ) -> bool:
     """Wait until the running ``members`` are ready, or have been unready for long enough for a verdict.
 
-    ``unready`` is a live set, as for ``repeat_failed_reads``. Return whether there was anything to wait for.
+    ``unready`` is a live set, as for ``Patience``. Return whether there was anything to wait for.
     """
     if not any(node in unready for node in members):
         return False
     states = await cluster.observe()
     running = [node for node in members if states[node].up]
     allowance_ns = int(allowance_s(planned) * SECOND)
-    pause_ns = allowance_ns // ROUNDS_PER_ALLOWANCE
+    pause_ns = allowance_ns // quorums.STEPS
     # The last op of the nemesis marks the start of the final phase.
     due_ns = ledger.faults[-1].time + UNREADY_ALLOWANCES * allowance_ns + pause_ns
     has_waited = False
@@ -197,13 +137,11 @@ def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
     return bool(result.anomalies) and all(may_heal)
 
 
-def _unserved(
-    planned: Plan, ledger: Ledger, gone: Collection[str], *, with_keys_at_one_node: bool
-) -> list[Op]:
+def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, with_single_keys: bool) -> list[Op]:
     """Return an invocation for each node and key whose requests have been failing since they were last served.
 
-    A key that fails at only one node counts only ``with_keys_at_one_node``. Failures of whole nodes come before
-    those of keys.
+    A key that fails at only one node, or within transactions, counts only ``with_single_keys``. Failures of
+    whole nodes come before those of keys.
     """
     ops = ledger.since_last_fault
     if all(op.type == "invoke" or is_served(op) for op in ops):
@@ -225,20 +163,17 @@ def _unserved(
             streaks.failed(invoke, op)
             failed_invocations[invoke.index] = invoke
     return [
-        failed_invocations[index]
-        for index in _latest_failures(streaks, with_keys_at_one_node=with_keys_at_one_node)
+        failed_invocations[index] for index in _latest_failures(streaks, with_single_keys=with_single_keys)
     ]
 
 
-def _latest_failures(streaks: Streaks, *, with_keys_at_one_node: bool) -> list[int]:
+def _latest_failures(streaks: Streaks, *, with_single_keys: bool) -> list[int]:
     """Return the index of the last failed invocation for each kind of request, node and key that is still failing."""
     of_nodes: dict[tuple[str, str], int] = {}
     of_keys: dict[tuple[str, str, object], int] = {}
     for streak in streaks.all():
-        # A narrow streak follows one operation, a key within transactions, or one key at one node. Only the last of
-        # these can count here.
-        is_one_key_at_one_node = streak.node is not None and streak.key is not None
-        is_wanted = not streak.is_narrow or (with_keys_at_one_node and is_one_key_at_one_node)
+        # A narrow streak follows one operation, a key within transactions, or one key at one node.
+        is_wanted = not streak.is_narrow or (with_single_keys and streak.key is not None)
         if not (streak.is_open and is_wanted):
             continue
         for failure in streak.failures:

@@ -166,20 +166,6 @@ def test_the_quorum_is_that_of_the_configuration_in_force() -> None:
     assert found(failing(), KILL, *first, *uses("n0 n1", 5, 500), may_fail=table) == CLUSTER
 
 
-def test_replicas_without_data_may_wait_for_a_majority_of_the_initial_members() -> None:
-    def after_change(voters: str, served_until: int = 0, **options: Any) -> set[str]:
-        def outcome(_node: str, _f: str, ms: int) -> Any:
-            return REJECTED if served_until <= ms < 6000 else None
-
-        events = [*uses("n0 n1 n2", 0, 0), *uses(voters, 5, 500, voters)]
-        return found(outcome, fault("kill", ["n2"], 0), *events, asked=voters.split(), leader="", **options)
-
-    assert after_change("n0 n2 n3", eventual=True) == set()
-    assert after_change("n0 n2 n3", served_until=1000, eventual=True) == CLUSTER
-    assert after_change("n0 n1 n2 n3", eventual=True) == CLUSTER
-    assert after_change("n0 n2 n3") == CLUSTER
-
-
 def test_a_backup_may_reject_requests_but_not_fall_silent() -> None:
     assert found(failing(["n1"], error=REJECTED), KILL) == set()
     assert found(failing(["n1"], error=REJECTED), KILL, leader="") == NODE
@@ -217,10 +203,6 @@ def with_rare_requests_to_n0(times_ms: Sequence[int], *events: Event, until: int
 @pytest.mark.parametrize("roles", [[], [leads("n0")]], ids=["unknown leader", "known leader"])
 def test_a_brief_rejection_by_a_leader_that_was_rarely_asked_is_no_outage(times_ms, roles, expected) -> None:
     assert set(types(with_rare_requests_to_n0(times_ms, *roles))) == expected
-
-
-def test_an_outage_that_too_few_requests_leave_unproved_is_listed() -> None:
-    assert [one.type for one in with_rare_requests_to_n0([4000]).tolerated] == ["rarely-asked"]
 
 
 def test_one_overdue_request_at_each_node_suffices_if_none_of_them_led() -> None:
@@ -359,21 +341,3 @@ def test_calls_that_name_no_node_prove_an_outage_that_a_later_fault_ends(until_m
 def test_a_spare_may_reject_a_request_that_then_times_out_at_a_dead_node(asked, faults, expected) -> None:
     outcome = failing([asked], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")
     assert found(outcome, faults, asked=[asked], answers=False) == expected
-
-
-@pytest.mark.parametrize(
-    ("error", "expected"),
-    [(f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}", ["rejected-by-spare"]), (REJECTED, [])],
-)
-def test_a_request_that_timed_out_after_a_spare_rejected_it_is_listed_as_tolerated(error, expected) -> None:
-    result = check(failing(["n3"], error=error), KILL, asked=["n3"], answers=False)
-    assert result.verdict == "valid"
-    assert [one.type for one in result.tolerated] == expected
-
-
-@pytest.mark.parametrize(("allowance_s", "count"), [(1, 40), (2, 30)])
-def test_the_count_of_requests_that_a_spare_rejected_says_what_it_leaves_out(allowance_s, count) -> None:
-    outcome = failing(["n3"], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")  # 50 requests
-    (tolerated,) = check(outcome, KILL, asked=["n3"], answers=False, allowance_s=allowance_s).tolerated
-    assert tolerated.count == count
-    assert mentions(tolerated.what, "after the grace period")

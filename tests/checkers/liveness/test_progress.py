@@ -12,8 +12,6 @@ from checkers.liveness.outages import OVERDUE_MIN, SHOWN_MAX
 from checkers.liveness.progress import Progress
 from checkers.record import Record
 from tests.checkers.histories import History, types
-from tests.checkers.liveness.fault_events import TIMEOUT, nemesis
-from tests.checkers.liveness.service_histories import check
 from tests.checkers.liveness.steady_clients import STEADY, run
 
 TWO = {"allowance_s": 2}
@@ -468,28 +466,3 @@ def test_a_key_that_times_out_during_load_shedding_never_passes(shedding: bool, 
     result = h.judge(Progress(), **TWO, overload_error="too many requests", asks_all=True)
     assert result.verdict == verdict
     assert "on key" in result.why
-
-
-@pytest.mark.parametrize(
-    ("nodes", "first", "last", "reported"),
-    [
-        (["n0"], TIMEOUT, [1, "bad index"], "1: bad index"),
-        (["n0"], TIMEOUT, TIMEOUT, TIMEOUT),
-        (["n0"], [1, "bad index"], [1, "n0 is down"], "1: bad index"),
-        (["n0", "n1", "n2"], TIMEOUT, [11, "not the leader"], TIMEOUT),
-    ],
-)
-def test_timeouts_do_not_hide_why_the_only_node_never_recovered(
-    nodes: list[str], first: Any, last: Any, reported: str
-) -> None:
-    def outcome(_node: str, _key: int, ms: int) -> Any:
-        if ms < 1000:
-            return None
-        return first if ms < 9000 else last
-
-    fault = [
-        nemesis(1000, "pause", fault=0, phase="start", targets=["n0"]),
-        nemesis(2000, "pause", fault=0, phase="stop", targets=["n0"]),
-    ]
-    (anomaly,) = check(outcome, fault, nodes=nodes).anomalies
-    assert (anomaly.type, anomaly.facts.error) == ("no-progress-after-heal", reported)

@@ -68,9 +68,7 @@ def test_two_brief_failures_of_a_key_that_nobody_asked_for_in_between_are_no_out
 
     ops = history(outcome, (), NODES)
     asked = [op for op in ops if op.key != 0 or not 1200 * MS < op.time < 6000 * MS]
-    result = run(Progress(), asked)
-    assert types(result) == found
-    assert found or [one.type for one in result.tolerated] == ["rarely-asked"]
+    assert types(run(Progress(), asked)) == found
 
 
 @pytest.mark.parametrize(("fails_from", "anomaly"), [(4500, "dead-key"), (5000, "quorum-unavailable")])
@@ -163,28 +161,6 @@ def test_a_run_that_ends_while_a_node_is_stuck_is_unknown(faults, events, verdic
     result = run(CatchUp(), ops, *events, nodes=FIVE, may_fail=2, settle_s=1)
     assert result.verdict == verdict
     assert ("n1" in result.why) == (verdict == "unknown")
-
-
-@pytest.mark.parametrize(
-    ("outcome", "is_named"),
-    [
-        (down(5000, nodes=["n1"], error=REJECTED), True),
-        (down(5000, 9500, nodes=["n1"], error=REJECTED), False),
-        (down(0, nodes=["n1"], error=REJECTED), False),
-        (down(5000, nodes=["n1", "n2"], error=REJECTED), False),
-    ],
-    ids=["broken", "recovered", "always a backup", "only the leader serves"],
-)
-def test_a_pass_names_a_node_that_stopped_serving(outcome, is_named) -> None:
-    result = check(outcome)
-    assert result.verdict == "valid"
-    assert [one.example[:2] for one in result.tolerated] == ["n1"] * is_named
-
-
-@pytest.mark.parametrize(("family", "is_named"), [("membership", False), ("pause", True)])
-def test_a_node_that_may_have_been_removed_is_not_named(family, is_named) -> None:
-    result = check(down(5000, nodes=["n1"], error=REJECTED), fault(family, ["n1"], 4000, 5000))
-    assert bool(result.tolerated) == is_named
 
 
 def test_a_crash_after_the_last_fault_is_no_excuse() -> None:

@@ -86,3 +86,11 @@ def test_updates_that_a_node_never_reported_are_mentioned() -> None:
         "valid",
         [("never-learned", 2)],
     )
+
+
+@pytest.mark.parametrize(("at_ms", "missing"), [(900, 2), (1001, 0)])
+def test_the_updates_of_the_probe_have_no_time_to_spread(at_ms: int, missing: int) -> None:
+    h = History()
+    h.nemesis("probe", {"sent": 1000 * 10**6}, at_ms=1002)
+    events = [update(1, 0), learned("n1", 1, 10), learned("n2", 1, 30), update(2, at_ms)]
+    assert judge(Spreading(), *events, ops=h.ops, nodes=NODES).coverage["never_learned"] == missing

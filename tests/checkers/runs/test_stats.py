@@ -44,11 +44,9 @@ def test_a_mismatch_is_an_answer(error: Any, verdict: str) -> None:
     assert history(1, 99, error, "cas").judge(Stats()).verdict == verdict
 
 
-@pytest.mark.parametrize(
-    ("failures", "code", "verdict"), [(100, 30, "valid"), (100, 14, "unknown"), (1000, 30, "unknown")]
-)
-def test_conflicts_count_unless_almost_nothing_succeeds(failures: int, code: int, verdict: str) -> None:
-    assert history(5, failures, [code, "aborted"], "txn").judge(Stats()).verdict == verdict
+@pytest.mark.parametrize(("conflicts", "verdict"), [(45, "valid"), (46, "unknown")])
+def test_a_run_of_little_but_conflicts_is_unknown(conflicts: int, verdict: str) -> None:
+    assert history(5, conflicts, [30, "aborted"], "txn").judge(Stats()).verdict == verdict
 
 
 def test_an_f_without_ok_is_unknown() -> None:

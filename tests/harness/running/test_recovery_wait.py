@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 import splitbrain
+from harness.running.ending.proof_of_service import FIRST_NUMBER
 from splitbrain import Message, Record, Reply, Request, Roles, Start, System, Trace, builder, error
 
 SECOND = 10**9
@@ -53,7 +54,12 @@ class SlowStarter:
         if not self.is_ready and now.monotonic_ns < self.ready_ns:
             is_served = self.config.reads and event.body["type"] == "read"
             return [Reply(event.client, event.msg_id, error(20 if is_served else 11, "starting"))]
-        return [Reply(event.client, event.msg_id, error(20, "no such key"))]
+        return [Reply(event.client, event.msg_id, self.serve(event.body))]
+
+    def serve(self, body: Any) -> Any:
+        """Accept only the probe's writes, which no read follows."""
+        is_probe = body.get("to", body.get("value", 0)) >= FIRST_NUMBER
+        return {"type": f"{body['type']}_ok"} if is_probe else error(20, "no such key")
 
 
 SLOW = System(

@@ -102,15 +102,13 @@ def test_a_holder_must_be_served_even_if_conflicts_have_no_code(workload: str, r
 
 
 @pytest.mark.nightly
-def test_an_operation_that_is_too_rare_to_prove_an_outage_is_mentioned() -> None:
+def test_the_probe_finds_the_outage_of_a_rare_operation() -> None:
     cell = Cell(
         replace(ROW["kafka"], options={"commit_percent": 3}), breaks.RejectsOperation, "commit_offsets"
     )
     with patch("tests.workloads.guarantees.table.ROLES", Roles()):  # a follower may reject requests
-        trials = (run(cell, seed) for seed in range(1, 20))
-        passed = next(trial for trial in trials if trial.verdict == "valid" and len(trial.wrapper.seen) > 3)
-    assert "unserved" in [one.type for result in passed.results for one in result.tolerated]
-    assert run(cell, passed.seed).verdict == "invalid"
+        trials = (run(cell, seed) for seed in range(1, 6))
+        assert {trial.verdict for trial in trials if trial.wrapper.seen} == {"invalid"}
 
 
 @pytest.mark.parametrize(
