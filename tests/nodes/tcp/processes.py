@@ -126,8 +126,9 @@ class Authenticated(io.RawIOBase):
         return True
 
     def readinto(self, buffer) -> int:
-        while not self._unread and (data := self._socket.recv(1 << 18)):
-            self._unread += b"".join(line + b"\n" for line in self._session.feed(data))
+        with suppress(BrokenPipeError):  # at the end of the stream, OpenSSL tries to send an alert
+            while not self._unread and (data := self._socket.recv(1 << 18)):
+                self._unread += b"".join(line + b"\n" for line in self._session.feed(data))
         size = min(len(buffer), len(self._unread))
         buffer[:size] = self._unread[:size]
         del self._unread[:size]

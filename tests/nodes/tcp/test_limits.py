@@ -47,7 +47,7 @@ def test_idle_connections_on_all_ports_leave_descriptors_for_the_log(start):
         for port in ("peer", "metrics"):
             flood(stack, node, port)
         for _ in range(63):
-            stack.enter_context(node.connect().socket)
+            stack.callback(node.connect().file.close)
         assert Stranger(node.ports["client"]).file.readline() == b"", "the port is full"
         for n in range(20):
             assert client.call(type="write", key=0, value=n, msg_id=1000 + n)["type"] == "write_ok"
