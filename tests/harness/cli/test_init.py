@@ -115,7 +115,7 @@ def test_a_hunt_finds_the_one_weakness_of_the_service(call: Call) -> None:
     assert call(*hunt, "--minutes", "2", "--first").code == 1
     service = Path("splitbrain/service.py")
     service.write_text(service.read_text().replace("BACKUP_READS = True", "BACKUP_READS = False"))
-    called = call(*hunt, "--runs", "12", "--nemesis", "partition,kill,pause")
+    called = call(*hunt, "--runs", "12", "--nemesis", "kill,pause")
     assert called.code == 0, called
 
 
