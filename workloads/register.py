@@ -22,6 +22,8 @@ from workloads.probes import Send, Step, of_registers
 from workloads.replies import field, ok
 
 KEY_DOES_NOT_EXIST = 20
+ECHO_MAX = 1000
+"""No cas expects a longer value than this. Nobody wrote it, and the history would have it again with each."""
 UNOPPOSED_MAX = 50
 """If the first so many compare-and-sets all succeed, clients send outdated ones until one is rejected."""
 BRIEF_USES = 2
@@ -89,6 +91,8 @@ class Mix(msgspec.Struct, frozen=True):
             return self
         i = self.keys.keys.index(op.key)
         value = op.value[1] if op.f == "cas" else op.value
+        if isinstance(value, str | list | dict) and len(str(value)) > ECHO_MAX:
+            return self
         seen = (*self.seen[:i], value, *self.seen[i + 1 :])
         return Mix(
             self.keys, seen, self.fresh, self.read_percent, self.cas_percent, unopposed, self.keeps_empty_keys

@@ -51,3 +51,13 @@ def test_a_cut_text_keeps_its_sentence_and_small_facts_stay():
     assert len(anomaly.data["value"]) < 1000
     assert anomaly.data | {"value": ""} == data | {"value": ""}
     assert anomaly.op_indexes == [7]
+
+
+def test_no_compare_and_set_repeats_a_large_reply(call):
+    node = NODE.replace("LARGE", f'{{"value": "x" * {SIZE}}}').replace('"echo"', '"read"')
+    Path("node.py").write_text(node.replace('{**body, "type"', '{**body, "value": None, "type"'))
+    Path("node.py").chmod(0o755)
+    flags = ("--workload=register", "--nodes=1", "--time-limit=1", "--rate=100", "--seed=1")
+    done = call("test", "--bin=./node.py", *flags)
+    assert done.code == 1
+    assert SIZE < (done.directory / "history.jsonl").stat().st_size < 2 * SIZE
