@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from harness.errors import UsageError
 from harness.live.compose.copies import copied, real_source
 from harness.live.compose.images import Images
+from harness.live.containers.log_copy import ROTATION
 from harness.live.third_party import agent, sdk_output
 from harness.live.third_party.pod import COPIES, ENTRYPOINT
 from harness.systems.compose import safety
@@ -227,7 +228,8 @@ def _detach(project: Project, service: dict[str, Any], run: Private) -> None:
         service.pop(key, None)
     (service.get("deploy") or {}).pop("replicas", None)
     service["labels"] = {**(service.get("labels", {}) if safety.reads_labels(project) else {}), **run.labels}
-    service["logging"] = {"driver": "json-file"}
+    # A terminal's log is copied only when its container exits, so the engine must keep all of it.
+    service["logging"] = {"driver": "json-file", "options": {} if service.get("tty") else dict(ROTATION)}
     service["environment"] = {**service.get("environment", {}), sdk_output.VARIABLE: ASSERTIONS}
 
 

@@ -1,15 +1,11 @@
-"""The runner of nodes in containers. When a container exits, its log is copied before the cluster is told."""
+"""The runner of nodes in containers. When a container exits, all of its log is copied before the cluster is told."""
 
 from __future__ import annotations
 
 import asyncio
-import re
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress
-from datetime import datetime
-from io import BytesIO
 from pathlib import Path
 from subprocess import CalledProcessError
 from typing import Any, NamedTuple
@@ -17,6 +13,7 @@ from typing import Any, NamedTuple
 import docker.errors
 
 from harness.live.containers.engine import TROUBLE, one_line
+from harness.live.containers.log_copy import LogCopy
 from harness.live.errors import StartError
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.resources import limit_own_memory, with_descendants
@@ -25,6 +22,7 @@ from harness.live.members.program import Program
 from harness.live.remote.container import is_here, is_local
 from harness.live.remote.port import Remote, RemoteError
 from harness.storage.launch import record_launch
+from harness.storage.logs import LOG_FILE
 from harness.storage.redaction import is_private_file
 
 NO_LIMIT = 1 << 50
@@ -39,11 +37,6 @@ DYING_S = 5.0
 """how long it may take to report the exit of a container that has run out of memory"""
 SIGNALLED = 128
 """the exit status of a process that a signal ended is 128 and the signal's number"""
-LOCAL_ENGINE = "http+docker://localhost"
-"""what the client calls an engine behind a Unix socket"""
-STAMP = re.compile(rb"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z) ")
-PIECE_BYTES = 16384
-"""The engine puts a ``STAMP`` before each line of a log, and before each further piece of a long line."""
 
 Watch = Callable[[str, Callable[[int], None]], None]
 """takes a container's id and a function to call in the loop, with the exit status, when that container ends"""
@@ -126,8 +119,7 @@ class ContainerRunner(LocalRunner):
         self._own_limit = MemoryLimit()
         """what the container was created with, as by a service's ``mem_limit``"""
         self._copying = asyncio.Lock()
-        self._logged = ("", 0)
-        """the container whose log was last copied to the node's folder, and how many bytes were copied"""
+        self._log = LogCopy(folder / LOG_FILE, self.log_sizes)
 
     async def start(self, incarnation: int) -> None:
         await self._vacate()
@@ -147,6 +139,7 @@ class ContainerRunner(LocalRunner):
             self._attend()
             await asyncio.to_thread(self._start_container)
             await self._slot.started(self.container, incarnation)
+            await self._follow_log()
         except (*TROUBLE, OSError, RemoteError) as e:
             if self._ending is None:
                 self.up = False
@@ -288,6 +281,8 @@ class ContainerRunner(LocalRunner):
 
     async def close(self) -> None:
         await self._vacate()
+        async with self._copying:
+            await asyncio.to_thread(self._log.stop)
         if not self._slot.is_borrowed:
             await self._remove()
 
@@ -312,26 +307,17 @@ class ContainerRunner(LocalRunner):
         async with self._copying:
             with suppress(*TROUBLE, OSError):
                 await asyncio.to_thread(self._collect)
+        await self._follow_log()
 
     def _collect(self) -> None:
-        """Append new output from the container's log, which spans all its restarts, to the node's ``stderr.log``."""
-        container = self.container
-        if container is None:  # the container was removed before its exit was reported
-            return
-        written = container.logs(timestamps=True)
-        known, length = self._logged
-        # The clock of another machine cannot be related to the run's.
-        is_local = container.client.api.base_url == LOCAL_ENGINE
-        epoch_ns = time.time_ns() - time.monotonic_ns()
-        with (self.folder / "stderr.log").open("ab") as log:
-            for line in BytesIO(written[length:] if known == container.id else written):
-                stamp = STAMP.match(line)
-                text = line[stamp.end() :] if stamp else line
-                log.write(STAMP.sub(b"", text) if len(text) > PIECE_BYTES else text)
-                if stamp and is_local:
-                    wall_ns = int(datetime.fromisoformat(stamp[1].decode()).timestamp() * 1e9)
-                    self.log_sizes.append((wall_ns - epoch_ns, log.tell()))
-        self._logged = (container.id, len(written))
+        if (container := self.container) is not None:  # else it was removed before its exit was reported
+            self._log.catch_up(container)
+
+    async def _follow_log(self) -> None:
+        async with self._copying:
+            if self.up and self._ending is None and self.container is not None:
+                with suppress(*TROUBLE, OSError):  # the log is then copied when the container exits
+                    await asyncio.to_thread(self._log.follow, self.container)
 
 
 def image_of(container: Any) -> tuple[str, str]:

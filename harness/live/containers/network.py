@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.live.containers import engine
+from harness.live.containers.log_copy import ROTATION
 from harness.planning.subject import Subject
 
 FIRST_ADDRESS = 10
@@ -50,6 +51,7 @@ class RunNetwork:
             name=f"{self.name}-{node}{suffix}",
             labels={**self.labels, engine.NODE: node, **(marks or {})},
             security_opt=["no-new-privileges"],
+            log_config={"type": "json-file", "config": ROTATION},
             use_config_proxy=False,  # the nodes would send their peers' traffic to it
             healthcheck={"test": ["NONE"]},
             **options,
