@@ -9,6 +9,7 @@ Files are replaced atomically or appended in order, so a killed harness leaves v
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import shlex
@@ -174,6 +175,8 @@ def _note_variables(root: Path) -> None:
 
 
 def _unusable(directory: Path, error: OSError) -> UsageError:
+    if error.errno == errno.EPERM:
+        return UsageError(f"{directory}: cannot be made private; name a directory of your own with --store")
     return UsageError(f"{directory}: cannot be used as the store: {(error.strerror or str(error)).lower()}")
 
 

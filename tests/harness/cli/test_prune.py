@@ -121,7 +121,7 @@ def test_reports_and_the_server_cope_with_pruned_runs(call):
     assert 'href="runs/' in (STORE / "latest/report.html").read_text()
     assert call("prune", "--days=0").code == 0
     page = (STORE / "latest/report.html").read_text()
-    assert not any(text in page for text in ('href="runs/', "splitbrain replay"))
+    assert not any(text in page for text in ('href="runs/', "splitbrain replay", "For its report"))
     assert "pruned" in page
     assert call("report", "latest").code == 0
     refused(call("compare", "c", "c"), "pruned")

@@ -1,5 +1,6 @@
 """A store is closed to other users, and takes over nothing that is not Splitbrain's."""
 
+import errno
 import os
 import stat
 import subprocess
@@ -117,6 +118,17 @@ def test_notes_are_tolerated_only_in_a_directory_that_a_release_has_created(tmp_
     assert Store(tmp_path).find("latest").name == RUN
     (tmp_path / ".gitignore").write_text("*\n")
     assert Store(tmp_path).new("raft", 2) == (tmp_path / "latest").resolve()
+
+
+def test_a_directory_that_cannot_be_made_private_is_rejected(call, monkeypatch):
+    def chmod(*_):
+        raise PermissionError(errno.EPERM, "Operation not permitted")
+
+    Path("store").mkdir()
+    Path("store").chmod(0o777)
+    monkeypatch.setattr(Path, "chmod", chmod)  # as if it were another user's
+    refused(call(*BRIEF), "private", "--store")
+    assert not list(Path("store").iterdir())
 
 
 def test_files_of_the_user_in_a_store_are_not_replaced(tmp_path):
