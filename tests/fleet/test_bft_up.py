@@ -222,7 +222,7 @@ def test_a_validator_with_an_altered_genesis_stays_apart(machines):
     with machines.operator() as board:
         board.put("a", 1)
         assert [each.role for each in fetch_overview(board, {}).members] == ["away", *["validator"] * 3]
-    assert "quorum" in machines.ok("n2", "down", "--yes").err
+    assert "quorum" in machines.run("n2", "down", "--yes").err
 
 
 @pytest.mark.nightly
