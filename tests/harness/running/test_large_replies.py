@@ -1,11 +1,14 @@
 """A large reply is whole in the history, and cut everywhere else."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from checkers.history import Op
 from checkers.large_values import with_values_cut
 from checkers.result import Anomaly, Result
+from workloads.register import Mix
 
 NODE = """#!/usr/bin/env python3
 import json, sys
@@ -53,11 +56,9 @@ def test_a_cut_text_keeps_its_sentence_and_small_facts_stay():
     assert anomaly.op_indexes == [7]
 
 
-def test_no_compare_and_set_repeats_a_large_reply(call):
-    node = NODE.replace("LARGE", f'{{"value": "x" * {SIZE}}}').replace('"echo"', '"read"')
-    Path("node.py").write_text(node.replace('{**body, "type"', '{**body, "value": None, "type"'))
-    Path("node.py").chmod(0o755)
-    flags = ("--workload=register", "--nodes=1", "--time-limit=1", "--rate=100", "--seed=1")
-    done = call("test", "--bin=./node.py", *flags)
-    assert done.code == 1
-    assert SIZE < (done.directory / "history.jsonl").stat().st_size < 2 * SIZE
+@pytest.mark.parametrize(
+    ("value", "is_expected"), [(7, True), ("7", True), ("x" * 5000, False)], ids=["number", "text", "large"]
+)
+def test_no_compare_and_set_repeats_a_large_reply(value, is_expected):
+    mix = Mix(SimpleNamespace(keys=(4,)), (3,), 9, 50, 20, None, False)
+    assert mix.update(None, Op(0, 0, 0, "ok", "read", 4, value)).seen == (value if is_expected else 3,)
