@@ -128,6 +128,7 @@ def rewrite(
         service["depends_on"] = {r.name: needs[r.service] for r in containers if r.service in needs}
         model["services"][replica.name] = service
     _join_pods(model["services"])
+    _name_pods_of_steps(model["services"], run)
     for pod in [service for service in model["services"].values() if service["image"] == run.pod_image][:1]:
         pod["volumes"] = _copy_mounts(copies)
     return {key: value for key, value in model.items() if value}
@@ -140,6 +141,16 @@ def _join_pods(services: dict[str, Any]) -> None:
         while mode.startswith("service:"):
             container["network_mode"] = mode
             mode = services.get(mode.removeprefix("service:"), {}).get("network_mode", "")
+
+
+def _name_pods_of_steps(services: dict[str, Any], run: Private) -> None:
+    """Make a service with steps join its pod by a container's name. Compose 5.5 resolves no service for a step."""
+    for service in services.values():
+        kind, _, pod = service.get("network_mode", "").partition(":")
+        if kind == "service" and service.get("pre_start") and pod in services:
+            services[pod]["container_name"] = f"{run.name}-{pod}-1"
+            service["network_mode"] = f"container:{services[pod]['container_name']}"
+            service["depends_on"][pod] = {"condition": "service_started"}
 
 
 def _networks(project: Project, run: Private) -> dict[str, Any]:

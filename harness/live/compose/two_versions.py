@@ -60,7 +60,10 @@ class TwoVersions:
         """Make a service start on the old version. Only the first start follows ``depends_on``."""
         services = self.model["services"]
         if name in services:
-            services[name]["depends_on"] = old[name]["depends_on"] if name in old and not differs else {}
+            needs = services[name]["depends_on"]
+            own_pod = {pod: needs[pod] for pod in needs if pod == pod_of(name)}
+            others = old[name]["depends_on"] if name in old and not differs else {}
+            services[name]["depends_on"] = others | own_pod
         if differs and name in services:
             self.definitions[NEW][name] = services[name]
         if differs and name in old:

@@ -90,5 +90,6 @@ def test_a_step_cannot_leave_its_pod_or_replace_an_image(tmp_path):
         "pull_policy": "always",
     }
     app = rewritten(project_with(tmp_path, inherited, inherited))["services"]["app"]
-    assert app["network_mode"] == "service:app--pod"
+    assert app["network_mode"] == "container:run-app--pod-1"
+    assert "app--pod" in app["depends_on"]
     assert app["pre_start"] == [{"image": "app", "command": ["migrate"], "pull_policy": "missing"}]
