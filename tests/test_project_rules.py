@@ -47,6 +47,7 @@ FLEET_CLIENTS = (
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
     "time.time": (
+        "harness/planning/cache.py",
         "harness/live/faults/damager.py",
         "harness/live/members/last_words.py",
         "harness/gating/versions/builds.py",
@@ -57,7 +58,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "nodes/tcp/roster.py",
         "nodes/tcp/tls.py",
         "harness/campaigns/results/tested_code.py",
-        "harness/live/containers/container.py",
+        "harness/live/containers/log_copy.py",
         "harness/live/faults/mount.py",
         "harness/systems/pysyncobj_node.py",
         "fleet/offline.py",
