@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import resource
 import socket
 from collections import Counter
 from collections.abc import Callable
@@ -47,6 +46,8 @@ METRICS = Port("metrics", 2 * STRANGERS_MAX, 16, evicts=True)
 
 def raise_descriptor_limit() -> None:
     """Raise this process's limit on open files to ``DESCRIPTORS``, as far as its hard limit allows."""
+    import resource  # noqa: PLC0415 (clients import this module on Windows too)
+
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):
         wanted = DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, DESCRIPTORS)
@@ -107,6 +108,8 @@ class Listener:
         self._loop.call_later(PAUSE_S, self._resume, server)
 
     def _accept(self, server: socket.socket) -> None:
+        import resource  # noqa: PLC0415 (clients import this module on Windows too)
+
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         capacity = min(
             self._port.connections_max, (files if files >= 0 else DESCRIPTORS) // self._port.divisor
