@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from harness.gating.versions.builds import Builder
+from harness.gating.versions.builds import Builder, id_of_image
 from harness.planning import cache
 
 USER = """
@@ -74,3 +74,15 @@ def test_builds_of_earlier_releases_and_unfinished_ones_leave_after_a_day(builds
     (builds / "old.log").touch()
     new = build("a")
     assert {path.stem for path in builds.iterdir()} == {"running", new.name}
+
+
+@pytest.mark.needs("docker")
+def test_an_image_leaves_with_its_build(builds, tmp_path):
+    tag = f"{sys.executable} -c \"import docker; docker.from_env().api.tag('splitbrain-base', '$SPLITBRAIN_IMAGE')\""
+    made = Builder(tmp_path, tag, str, makes_image=True).build("the base", {})
+    assert id_of_image(made.image)
+    cache._held.pop(made.directory).close()
+    age(made.directory.with_suffix(cache.USED), 99)
+    build("a")
+    assert not id_of_image(made.image)
+    assert not list(builds.glob(f"{made.directory.name}*"))
