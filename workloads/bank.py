@@ -96,8 +96,9 @@ def _transfer_with(account: int) -> Step:
 def probe(operations: Sequence[Operation]) -> list[Step]:
     """Read all accounts, and transfer money to those whose last transfers failed."""
     transfers = (done for done in operations if done.invoke.f == "transfer")
-    accesses = ((done.invoke.value[role], False, done) for done in transfers for role in ("from", "to"))
-    return on_keys(accesses, lambda _account: request("read"), _transfer_with)
+    accounts = ((done.invoke.value[role], done) for done in transfers for role in ("from", "to"))
+    accesses = [("transfer", account, done) for account, done in accounts if account in ACCOUNTS]
+    return [request("read"), *on_keys(accesses, {"transfer": _transfer_with})]
 
 
 WORKLOAD = Workload(

@@ -146,16 +146,18 @@ def _send_to(key: str) -> Step:
     return Step("send", lambda send, number: send("send", None, [["send", key, number]]))
 
 
+def _poll_of(key: str) -> Step:
+    return request("poll", None, [["poll", [key]]])
+
+
 def _read_committed(key: str) -> Step:
     return request("committed", None, [key])
 
 
 def probe(operations: Sequence[Operation]) -> list[Step]:
     """Poll a log and send to it, read its committed offset, and repeat the last commit."""
-    sends = ((done.invoke.value[0][1], False, done) for done in operations if done.invoke.f == "send")
-    steps = on_keys(
-        sends, lambda key: request("poll", None, [["poll", [key]]]), _send_to, _read_committed, default="0"
-    )
+    sends = [("send", done.invoke.value[0][1], done) for done in operations if done.f == "send"]
+    steps = on_keys(sends, {"poll": _poll_of, "send": _send_to, "committed": _read_committed}, default="0")
     commits = [done.invoke for done in operations if done.invoke.f == "commit"]
     return [*steps, *(request("commit", None, op.value) for op in commits[-1:])]
 

@@ -74,10 +74,12 @@ def final(options: dict[str, Any]) -> Gen:
 
 def probe(operations: Sequence[Operation]) -> list[Step]:
     """Get and release a new lease. One of the run may rightly be held by a client whose response was lost."""
-    terms = next((done.invoke.value for done in operations if done.invoke.f == "grant"), None)
+    grants = (fields(done.invoke.value) for done in operations if done.f == "grant")
+    usual_ms = resolve("lease", OPTIONS, {})["ttl_ms"]
+    ttl_ms = max([usual_ms, *(grant.get("ttl_ms", 0) for grant in grants)])
 
     async def get_and_release(send: Send, number: int) -> None:
-        granted = await send("grant", -number, terms)
+        granted = await send("grant", -number, {"ttl_ms": ttl_ms})
         await send("release", -number, {"lease": granted["lease"]})
 
     return [Step("grant", get_and_release)]

@@ -222,7 +222,7 @@ NAMED_WORKLOAD = Workload(
     client=OrSetsClient,
     generator=named_generator,
     final=named_final,
-    probe=of_registers("read", "add", _add_and_remove),
+    probe=of_registers("read", "add", remove=_add_and_remove),
     reads=frozenset({"read"}),
     checkers=WORKLOAD.checkers,
     requests=(*WORKLOAD.requests, NAMED),

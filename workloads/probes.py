@@ -6,7 +6,7 @@ them.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Protocol
 
@@ -17,10 +17,8 @@ from checkers.micro_ops import is_transaction
 from checkers.operations import Operation
 from workloads.generators import Draws
 
-NUMBERS_PER_ATTEMPT = 100
-"""Each attempt at a step may use this many values."""
 FAILING_KEYS_MAX = 3
-"""Besides a key that worked, the probe reads this many keys whose last reads failed, and likewise for writes."""
+"""For each operation, the probe repeats it on this many keys where its last requests failed."""
 
 
 class Send(Protocol):
@@ -34,8 +32,8 @@ class Send(Protocol):
 class Step(msgspec.Struct, frozen=True):
     """One or a few requests that are repeated together until they all succeed.
 
-    ``attempt(send, number)`` sends them. The run has not used the values from ``number`` on. The step
-    is left out if the run had no operation ``f``, which the system may not support.
+    ``attempt(send, number)`` sends them. ``number`` and its successor are values that the run has not used. The
+    step is left out if the run had no operation ``f``, which the system may not support.
     """
 
     f: str
@@ -63,42 +61,51 @@ def fixed(*steps: Step) -> Probe:
     return lambda _operations: list(steps)
 
 
+def still_failing(requests: Iterable[tuple[Any, Operation]]) -> list[tuple[Any, Operation]]:
+    """Given each key with its operations in order, return the keys with the most failures since their last success.
+
+    Each comes with its last operation.
+    """
+    failures: dict[Hashable, list[tuple[Any, Operation]]] = {}
+    for key, operation in requests:
+        if operation.type == "ok":
+            failures.pop(identity(key), None)
+        else:
+            failures.setdefault(identity(key), []).append((key, operation))
+    worst = sorted(failures.values(), key=len, reverse=True)
+    return [of_key[-1] for of_key in worst[:FAILING_KEYS_MAX]]
+
+
 def on_keys(
-    accesses: Iterable[tuple[Any, bool, Operation]],
-    read: Callable[[Any], Step],
-    write: Callable[[Any], Step],
-    *others: Callable[[Any], Step],
+    accesses: Sequence[tuple[str, Any, Operation]],
+    steps: Mapping[str, Callable[[Any], Step]],
+    *,
+    read: str = "",
     default: Any = 0,
 ) -> list[Step]:
-    """Return all the steps for the key that was written last, and then reads and writes of keys that were failing.
+    """Return all ``steps`` for the key that was changed last, and then each for the keys on which it was failing.
 
-    ``accesses`` has each key of each operation, in order, and whether it was only read.
+    ``accesses`` has the name of a step and a key for everything that the run's operations did, in order.
     """
-    working = default
-    failed_reads: dict[Hashable, list[Any]] = {}
-    failed_writes: dict[Hashable, list[Any]] = {}
-    for key, is_read, operation in accesses:
-        failures = failed_reads if is_read else failed_writes
-        if operation.type != "ok":
-            failures.setdefault(identity(key), []).append(key)
-            continue
-        failures.pop(identity(key), None)
-        if not is_read:
-            working = key
-    steps = [step_on(working) for step_on in (read, write, *others)]
-    for step_on, failures in ((read, failed_reads), (write, failed_writes)):
-        failures.pop(identity(working), None)
-        for key, *_ in sorted(failures.values(), key=len, reverse=True)[:FAILING_KEYS_MAX]:
-            steps.append(msgspec.structs.replace(step_on(key), key=key))
-    return steps
+    changed = (key for name, key, done in reversed(accesses) if name != read and done.type == "ok")
+    working = next(changed, default)
+    chosen = [step_on(working) for step_on in steps.values()]
+    for name, step_on in steps.items():
+        own = ((key, done) for accessed, key, done in accesses if accessed == name and key != working)
+        chosen += [msgspec.structs.replace(step_on(key), key=key) for key, _ in still_failing(own)]
+    return chosen
 
 
-def of_registers(read: str, write: str, *others: Callable[[Any], Step]) -> Probe:
-    """Return the probe of a workload whose operations each have one key. ``read`` and ``write`` are their names."""
+def of_registers(read: str, write: str, **others: Callable[[Any], Step]) -> Probe:
+    """Return the probe of a workload whose operations each have one key. The arguments name these operations."""
+    steps: dict[str, Callable[[Any], Step]] = {
+        read: partial(request, read),
+        write: partial(new_value, write),
+        **others,
+    }
 
     def probe(operations: Sequence[Operation]) -> list[Step]:
-        accesses = ((done.invoke.key, done.invoke.f == read, done) for done in operations)
-        return on_keys(accesses, partial(request, read), partial(new_value, write), *others)
+        return on_keys([(done.f, done.key, done) for done in operations], steps, read=read)
 
     return probe
 
@@ -114,7 +121,7 @@ def of_transactions(read: str, write: str, micro_write: str, value: int | None =
 
     def probe(operations: Sequence[Operation]) -> list[Step]:
         transactions = (done for done in operations if is_transaction(done.invoke.value))
-        accesses = ((key, f == "r", done) for done in transactions for f, key, _ in done.invoke.value)
-        return on_keys(accesses, read_key, write_key)
+        accesses = [(f, key, done) for done in transactions for f, key, _ in done.invoke.value]
+        return on_keys(accesses, {"r": read_key, micro_write: write_key}, read="r")
 
     return probe

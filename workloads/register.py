@@ -157,7 +157,7 @@ WORKLOAD = Workload(
     client=RegisterClient,
     generator=generator,
     final=final,
-    probe=of_registers("read", "write", partial(write_and_cas, "write")),
+    probe=of_registers("read", "write", cas=partial(write_and_cas, "write")),
     reads=frozenset({"read"}),
     checkers=("linearizability", "stats", "availability", "progress"),
     requests=("read", "write", "cas"),

@@ -98,7 +98,7 @@ WORKLOAD = Workload(
     client=StoreClient,
     generator=generator,
     final=final,
-    probe=of_registers("get", "put", partial(register.write_and_cas, "put"), _put_and_delete),
+    probe=of_registers("get", "put", cas=partial(register.write_and_cas, "put"), delete=_put_and_delete),
     reads=frozenset({"get"}),
     checkers=("linearizability", "stats", "availability", "progress"),
     requests=("read", "write", "cas", "delete"),

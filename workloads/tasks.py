@@ -375,7 +375,8 @@ def final(options: dict[str, Any]) -> Gen:
 def probe(operations: Sequence[Operation]) -> list[Step]:
     """List the claimed tasks, add one, and claim and finish one."""
     claims = (done.invoke.value for done in operations if done.invoke.f == "claim")
-    lease_ms = max((claim["lease_ms"] for claim in claims), default=0)
+    usual_ms = resolve("tasks", OPTIONS, {})["lease_ms"]
+    lease_ms = max([usual_ms, *(claim.get("lease_ms", 0) for claim in claims)])
 
     async def claim_and_finish(send: Send, number: int) -> None:
         task = await send("claim", None, {"holder": f"p{number}", "lease_ms": lease_ms})

@@ -13,13 +13,11 @@ from pathlib import Path
 from typing import Any
 
 from checkers.history import Op
-from checkers.operations import Operation
-from checkers.runs.stats import ANSWERS
 from splitbrain_loader import UserFileError, failure, load
+from workloads import user_probe
 from workloads.generators import Context, Draws, Gen, Spec, concat, count, each_thread, limit, one
 from workloads.options import resolve
-from workloads.port import FINAL_REQUESTS, Call, CallError, Workload
-from workloads.probes import NUMBERS_PER_ATTEMPT, Send, Step
+from workloads.port import FINAL_REQUESTS, Call, Workload
 from workloads.replies import ok
 
 ENVELOPE = ("type", "msg_id", "in_reply_to")
@@ -90,7 +88,7 @@ def from_file(name: str) -> Workload:
         client=UserClient,
         generator=partial(_generator, name, namespace["request"]),
         final=partial(_final, name, namespace["request"], tuple(namespace.get("final", ()))),
-        probe=partial(_probe, name, namespace["request"]),
+        probe=partial(user_probe.steps, partial(_next_request, name, namespace["request"])),
         reads=frozenset(namespace.get("reads", ())),
         checkers=(*judges, *DEFAULT_CHECKERS),
         requests=tuple(sorted(namespace["requests"])),
@@ -114,24 +112,6 @@ def _final(name: str, request: Request, bodies: Sequence[Any], options: dict[str
         return _next_request(name, request, ctx.stream, FINAL_NUMBERS_START + 1000 * ctx.free[0] + number)
 
     return each_thread(limit(FINAL_REQUESTS, count(later)))
-
-
-def _probe(name: str, request: Request, operations: Sequence[Operation]) -> list[Step]:
-    """Send a new request of each type that the run used. Only the file knows whether its precondition must hold."""
-
-    async def attempt(f: str, send: Send, first: int) -> None:
-        numbers = range(first, first + NUMBERS_PER_ATTEMPT)
-        drawn = (_next_request(name, request, send.stream, number) for number in numbers)
-        spec = next((spec for spec in drawn if spec[0] == f), None)
-        if spec is None:  # The file makes such requests only at other times.
-            return
-        try:
-            await send(*spec[:3])
-        except CallError as error:
-            if error.code not in ANSWERS:
-                raise
-
-    return [Step(f, partial(attempt, f)) for f in sorted({done.invoke.f for done in operations})]
 
 
 def _next_request(name: str, request: Request, stream: Draws, number: int) -> Spec:

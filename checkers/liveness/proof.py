@@ -15,7 +15,7 @@ from checkers.formatting import identity
 from checkers.history import Op
 from checkers.liveness.positions import NEVER
 from checkers.liveness.service import Ending, Failure, Streak
-from checkers.runs.stats import refused
+from checkers.runs.stats import ANSWERS, error_code, refused
 
 
 class Duty(StrEnum):
@@ -85,7 +85,9 @@ class Proof:
         if (step, node) not in self._failed:
             return (step, node) in self._served
         attempt, op = self._failed[step, node][-1]
-        is_allowed = attempt.duty is Duty.NONE or (attempt.duty is Duty.RESPOND and refused(op.error))
+        is_allowed = attempt.duty is Duty.NONE or (
+            attempt.duty is Duty.RESPOND and _is_rejection(attempt, op)
+        )
         return is_allowed and self.is_served(step)
 
     def unmet(self) -> Iterator[Unmet]:
@@ -96,7 +98,9 @@ class Proof:
         for (step, node), attempts in sorted(self._failed.items()):
             if self.is_served(step) and not self.is_met(step, node):
                 last, op = attempts[-1]
-                yield Unmet(self._streak(attempts, node), last.duty is Duty.UNKNOWN and refused(op.error))
+                yield Unmet(
+                    self._streak(attempts, node), last.duty is Duty.UNKNOWN and _is_rejection(last, op)
+                )
 
     def _streak(self, attempts: list[tuple[Attempt, Op]], node: str | None) -> Streak:
         """Return the failed attempts as a streak of the cluster, a node, an operation or a key."""
@@ -114,3 +118,8 @@ class Proof:
                 Failure(sent, op.time, op.node or "", op.index, op.error, ending, key, others=sent)
             )
         return Streak(kind, node=node, key=None if key is None else identity(key), failures=failures)
+
+
+def _is_rejection(attempt: Attempt, op: Op) -> bool:
+    """Return whether a backup might respond so. It cannot say that a value differs which it has just accepted."""
+    return refused(op.error) and not (attempt.f == "cas" and error_code(op.error) in ANSWERS)

@@ -27,7 +27,7 @@ from harness.running.ending.quiet_period import has_unknown_members, remaining
 from harness.running.recording.history_checksums import Ledger
 from workloads.generators import Draws
 from workloads.port import CallError, CallTimeoutError
-from workloads.probes import NUMBERS_PER_ATTEMPT, Step
+from workloads.probes import Step
 
 FIRST_PROCESS = 1_100_000_000
 """The probe's client has this process number, and the next one after each request whose outcome is unknown."""
@@ -86,6 +86,8 @@ class ProofOfService:
         self._client = _Client(planned, cluster, new_caller)
         self._proof = Proof()
         self._number = FIRST_NUMBER
+        self._used: set[str] = set()
+        """The system has understood these operations."""
         self._has_unknown_members = has_unknown_members(ledger)
 
     async def run(self) -> None:
@@ -114,8 +116,8 @@ class ProofOfService:
             for operation in sent
             if operation.completion is not None and error_code(operation.completion.error) not in BAD_REQUESTS
         ]
-        used = {operation.invoke.f for operation in understood}
-        return [step for step in probe(understood) if step.f in used]
+        self._used = {operation.f for operation in understood}
+        return [step for step in probe(understood) if step.f in self._used]
 
     def _nodes(self) -> list[str]:
         """Return the members that serve clients, and were neither lost for good nor made Byzantine."""
@@ -143,10 +145,10 @@ class ProofOfService:
         return not self._proof.is_met(position, node)
 
     async def _attempt(self, position: int, step: Step, node: str) -> bool:
-        """Attempt a step, and record its last request. Return False if the step had nothing to send."""
+        """Attempt a step, and record its last request. Return False if the step does not apply."""
         client = self._client
         client.node, client.last = node, None
-        self._number += NUMBERS_PER_ATTEMPT
+        self._number += 2
         error: Any = None
         try:
             await step.attempt(client, self._number)
@@ -155,7 +157,7 @@ class ProofOfService:
         except CallError as rejection:
             error = [rejection.code, rejection.text]
         request = client.last
-        if request is None:
+        if request is None or (request.f not in self._used and error_code(error) in BAD_REQUESTS):
             return False
         attempt = Attempt(
             step=position,
@@ -177,7 +179,7 @@ class ProofOfService:
         may_reject = sut.promises.followers_reject
         if may_reject is None and sut.roles.leader is not None:
             leader = self._cluster.leader()
-            if leader is None and not self._has_unknown_members:
+            if leader not in self._planned.served and not self._has_unknown_members:
                 return Duty.UNKNOWN
             may_reject = leader != node
         if not (may_reject or self._has_unknown_members):

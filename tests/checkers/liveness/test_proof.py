@@ -77,6 +77,11 @@ def test_what_a_node_owes_while_others_serve(duty, error, verdict):
     assert [anomaly.data["node"] for anomaly in result.anomalies] == ["n2"] * (verdict == "invalid")
 
 
+@pytest.mark.parametrize(("error", "verdict"), [(REJECTED, "valid"), ([22, "differs"], "invalid")])
+def test_a_backup_may_not_deny_the_value_that_it_has_accepted(error, verdict):
+    assert with_n2(error, duty="respond", f="cas").verdict == verdict
+
+
 def test_a_node_that_may_be_a_backup_is_named_with_the_promise():
     assert mentions(with_n2(REJECTED, duty="unknown").why, "n2", "followers_reject")
 

@@ -37,7 +37,7 @@ class Lists:
     def handle(self, event, now):
         if isinstance(event, Start):
             self.began_ns = now.monotonic_ns
-            role = Trace("role", {"role": "leader" if self.node == "n0" else "follower", "term": 1})
+            role = Trace("role", {"role": "leader" if self.node in ("n0", "db") else "follower", "term": 1})
             return [Trace("started", {}), *[role] * self.config.has_roles]
         if not isinstance(event, Request):
             return []
@@ -52,7 +52,7 @@ class Lists:
                 return error(30, "locked by a dead transaction")
             case "key" if 3 in written:
                 return error(30, "locked by a dead transaction")
-            case "n0" | "n2" if self.config.defect == self.node:
+            case "n0" | "n2" | "api1" if self.config.defect == self.node:
                 return error(11, "storage is closed")
             case "election" if age_ns > 2.5 * SECOND:  # It begins with the final reads.
                 self.election_ns = self.election_ns or age_ns
@@ -70,7 +70,7 @@ class Lists:
 
 @pytest.fixture
 def run(tmp_path):
-    def with_defect(defect, *, roles=Roles(), has_roles=False, **fields):  # noqa: B008
+    def with_defect(defect, *, roles=Roles(), has_roles=False, groups=(), **fields):  # noqa: B008
         LISTS.clear()
         system = System(
             name="lists",
@@ -79,6 +79,7 @@ def run(tmp_path):
             records=Unwritten,
             requests=frozenset({"txn"}),
             roles=roles,
+            groups=groups,
         )
         options = {"config": {"defect": defect, "has_roles": has_roles}}
         fields = {"nodes": 3, "time_limit": 2, "rate": 60, "seed": 1, "nemesis": [], **fields}
@@ -155,3 +156,92 @@ def test_the_probe_of_a_lock_leaves_the_run_s_keys_alone(tmp_path):
     assert outcome.verdict == "valid"
     assert len(probed) == 3
     assert probed.isdisjoint(op.key for op in ops if op.f != "probe")
+
+
+class Registers:
+    """One node, on which the requests that ``defect`` names as ``TYPE KEY`` conflict from 0.5 s on."""
+
+    def __init__(self, _node, _nodes, config):
+        self.defect, self.data, self.began_ns = config.defect, {}, None
+
+    def handle(self, event, now):
+        if isinstance(event, Start):
+            self.began_ns = now.monotonic_ns
+            return [Trace("started", {})]
+        if not isinstance(event, Request):
+            return []
+        is_late = now.monotonic_ns > self.began_ns + SECOND // 2
+        return [Reply(event.client, event.msg_id, self.respond(event.body, is_late))]
+
+    def respond(self, body, is_late):
+        f, key = body["type"], body["key"]
+        if is_late and self.defect == f"{f} {key}":
+            return error(30, "locked")
+        if key > 1000 or self.defect == f"no {f}":
+            return error(10, "not supported")
+        if f == "cas" and self.data.get(key) != body["from"]:
+            return error(22, "differs")
+        if f != "read":
+            self.data[key] = body.get("to", body.get("value"))
+        return {"type": f"{f}_ok", "value": self.data.get(key)}
+
+
+REGISTERS = System(
+    name="registers",
+    build=builder("registers", Registers, Config, {}),
+    messages=Unused,
+    records=Unwritten,
+    requests=frozenset({"read", "write", "cas"}),
+)
+WORKLOAD_FILE = """
+requests, reads = {"read", "write"}, {"read"}
+final = [{"type": "read", "key": 0}]
+
+def request(number, random):
+    key = random.below(3) if number % 2 else 3 + number // 10
+    return {"type": "write", "key": key, "value": number} if random.below(2) else {"type": "read", "key": key}
+"""
+
+
+@pytest.mark.parametrize(
+    ("workload", "defect", "verdict"),
+    [
+        ("register", "", "valid"),
+        ("register", "cas 1", "invalid"),
+        ("own.py", "", "valid"),
+        ("own.py", "write 1", "invalid"),
+    ],
+)
+def test_the_probe_repeats_an_operation_on_the_key_where_it_was_failing(tmp_path, workload, defect, verdict):
+    if workload.endswith(".py"):
+        (tmp_path / workload).write_text(WORKLOAD_FILE)
+        workload = str(tmp_path / workload)
+    fields = {"nodes": 1, "time_limit": 4, "rate": 100, "seed": 1, "nemesis": [], "store": tmp_path / "store"}
+    outcome = splitbrain.run(REGISTERS, workload=workload, options={"config": {"defect": defect}}, **fields)
+    assert progress(outcome).verdict == verdict
+
+
+def test_a_step_that_needs_an_unsupported_operation_is_left_out(tmp_path):
+    cas = {"at_us": 0, "client": 0, "f": "cas", "key": 0, "value": [None, 1]}
+    options = {"config": {"defect": "no write"}}
+    outcome = splitbrain.run(REGISTERS, nodes=1, operations=[cas], options=options, store=tmp_path)
+    assert progress(outcome).verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("system", "workload", "f", "value"),
+    [
+        ("raft", "bank", "transfer", {"from": 0, "to": 9, "amount": 1}),
+        ("fleet", "tasks", "claim", {"holder": "w", "lease_ms": 1}),
+    ],
+)
+def test_the_probe_does_not_imitate_an_odd_request(tmp_path, system, workload, f, value):
+    odd = {"at_us": 10**6, "client": 0, "f": f, "value": value}
+    add = [{"at_us": 0, "client": 0, "f": "add", "key": "t", "value": {"after": []}}] * (workload == "tasks")
+    outcome = splitbrain.run(system, workload=workload, nodes=3, operations=[*add, odd], store=tmp_path)
+    assert progress(outcome).verdict == "valid"
+
+
+def test_a_node_is_no_backup_of_a_leader_that_serves_no_clients(run):
+    groups = [splitbrain.Group("db", serves=False), splitbrain.Group("api", 2)]
+    assert run("api1", has_roles=True, groups=groups).verdict == "unknown"

@@ -31,7 +31,7 @@ RUNS = {
         system="gossip", workload="or-set", nodes=3, seed=6, nemesis=FAULTS, time_limit=3.0, rate=30.0
     ),
 }
-RECORDED = {"raft": "ad0733f29cf58afa", "gossip": "63deb0c599f87543"}
+RECORDED = {"raft": "86529d159fb7892f", "gossip": "ba5d04d289f82c40"}
 """the ``digests`` of the uncompiled simulator. Renew them only if runs are meant to change"""
 
 
