@@ -52,6 +52,7 @@ class LogCopy:
                 self._start_following(container)
 
     def _start_following(self, container: Any) -> None:
+        container.client.api.auth = _unpooled_if_following  # the library's only hook on a request's headers
         stream = container.logs(timestamps=True, stream=True, follow=True, since=self._since(container))
 
         def copy() -> None:
@@ -101,6 +102,13 @@ class LogCopy:
             self._sizes[-1] = self._sizes[-1][0], size
         else:
             self._sizes.append((time_ns, size))
+
+
+def _unpooled_if_following(request: Any) -> Any:
+    """Keep a stream's connection out of the pool, where ``stop`` might close it under another request."""
+    if "follow=1" in request.url:
+        request.headers["Connection"] = "close"
+    return request
 
 
 def _whole_lines(pieces: Iterable[bytes]) -> Iterator[bytes]:

@@ -46,3 +46,19 @@ def test_no_line_is_lost_or_repeated_by_interruptions_and_restarts(tmp_path, tmp
         finally:
             container.remove(force=True)
     assert sizes[-1][1] == path.stat().st_size
+
+
+def test_a_stream_that_ends_as_it_is_stopped_spoils_no_other_request(tmp_path, tmp_path_factory):
+    copy = LogCopy(tmp_path / "log", [])
+    with held_engine(tmp_path_factory) as client:
+        container = client.containers.create("splitbrain-base", ["echo", "once"], labels=engine.labels())
+        try:
+            container.start()
+            container.wait()
+            for attempt in range(40):
+                copy.follow(container)
+                time.sleep(attempt % 20 / 10_000)
+                copy.catch_up(container)
+        finally:
+            container.remove(force=True)
+    assert (tmp_path / "log").read_text() == "once\n"
