@@ -97,10 +97,10 @@ QUORUM = (
     *(NODES, BYZANTINE, LEADER, EPOCH, SIMULATED, GROUPS),
 )
 """the options that say what a healthy quorum is (checkers/liveness/quorums.py)"""
+EVENTUAL = Option("eventual", BOOLEAN, "whether the system is only eventually consistent", False, hidden=True)
 RULE = (
     Option("retries", BOOLEAN, "whether clients resend requests that got no response", True),
     Option("asks_all", BOOLEAN, "whether clients send each request to all nodes", False, hidden=True),
-    Option("eventual", BOOLEAN, "whether the system is only eventually consistent", False, hidden=True),
     *(ANSWERS, ASSUMED, *QUORUM),
 )
 """the options of the liveness rule (checkers/liveness/outages.py)"""

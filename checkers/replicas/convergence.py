@@ -110,6 +110,7 @@ class Convergence(Running):
         ),
         shared.UNACKNOWLEDGED_CONVERGE,
         shared.REPLICATION_S,
+        shared.EVENTUAL,
         shared.NODES,
         shared.FINAL_FROM,
     )

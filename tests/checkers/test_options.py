@@ -15,6 +15,7 @@ from checkers import options, registry
 from checkers.liveness.outages import Rule
 from checkers.liveness.quorums import Health
 from checkers.liveness.streaks import Streaks
+from checkers.runs import crashes
 from checkers.txn import evidence
 
 SOURCES = Path(checkers.__file__).parent
@@ -28,6 +29,7 @@ SIGNATURES = {(o.name, o.type, o.hidden) for o in options.declared().values()}
 def read() -> Iterator[str]:
     """Yield every name that a checker looks up in its options."""
     yield from (evidence.WFR, evidence.SEQUENTIAL, evidence.LINEARIZABLE, options.REPLICATION_S.name)
+    yield from (option.name for option in crashes.OPTIONS)
     for path in SOURCES.rglob("*.py"):
         yield from READ.findall(path.read_text())
 
@@ -68,7 +70,12 @@ def read_by(name: str) -> set[str]:
         texts += [inspect.getsource(f) for f in functions if "options" in inspect.signature(f).parameters]
     assumed = {evidence.WFR, evidence.SEQUENTIAL, evidence.LINEARIZABLE} if name == "rw-register" else set()
     if name == "convergence":
-        assumed = {options.REPLICATION_S.name}  # checkers/lost_disks.py prepares its input
+        assumed = {
+            options.REPLICATION_S.name,
+            options.EVENTUAL.name,
+        }  # checkers/lost_disks.py prepares its input
+    if name == "startup":
+        assumed = {option.name for option in crashes.OPTIONS}
     return {found for text in texts for found in READ.findall(text)} | assumed
 
 

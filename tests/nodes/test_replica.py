@@ -51,7 +51,7 @@ def test_replicas_that_sign_start_when_all_public_keys_are_there(tmp_path: Path)
     assert public == other
     assert public.members["n0"] == public_key(mine)
     assert (places["n0"] / "private.key").stat().st_mode & 0o777 == 0o600
-    assert sorted(path.name for path in shared.iterdir()) == ["n0.public", "n1.public"]
+    assert sorted(path.name for path in shared.iterdir()) == ["clients.public", "n0.public", "n1.public"]
     assert has_keys({}, {})
     (shared / "n1.public").write_text(public_key(mine))
     assert start("n0")
