@@ -40,7 +40,7 @@ def use(entry: Path) -> None:
 def hold(entry: Path) -> ExitStack:
     """Keep an entry until the result is closed. Other paths are ignored."""
     holding = ExitStack()
-    if is_linux() and entry.parent.name in KINDS and entry.parent.parent == cache_directory():
+    if is_linux() and entry.parent.name in KINDS and entry.is_relative_to(cache_directory()):
         import fcntl  # noqa: PLC0415 (Windows lacks it)
 
         with suppress(OSError):  # nothing is removed from a cache that is read-only, or has no locks

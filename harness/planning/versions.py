@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.cache import cache_directory, make_room, use
+from harness.planning.cache_access import barriers_to, copying, directory_for
 from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.systems.compose.project import is_compose
 from nodes.system_file import system_in
@@ -142,15 +143,16 @@ def tree_of(repository: Path, version: str) -> Path:
     name = version
     if submodules := sorted(checked_out_submodules(repository)):  # an export has only these
         name += f"-{zlib.crc32(ascii(submodules).encode()):08x}"
-    tree = cache_directory() / "versions" / name
-    use(tree)
     try:
+        tree = directory_for("versions", barriers_to(repository)) / name
+        use(tree)
         if not tree.is_dir():
             make_room(tree)
             _export(repository, commit_of(repository, version), tree)
     except OSError as e:
         raise UsageError(
-            f"cannot export a commit to {tree.parent}: {e.strerror}; set XDG_CACHE_HOME to a writable directory"
+            f"cannot export a commit to {cache_directory()}: {e.strerror}; set XDG_CACHE_HOME to a writable "
+            "directory"
         ) from e
     return tree
 
@@ -164,10 +166,10 @@ def _export(repository: Path, commit: str, tree: Path) -> None:
     scratch = Path(tempfile.mkdtemp(prefix=".", dir=tree.parent))
     files, index = scratch / "files", scratch / "index"
     try:
-        files.mkdir()
-        _check_out(repository, commit, files, index)
-        for path, inner in _submodules(repository, commit):
-            _export(repository / path, commit_of(repository / path, inner), files / path)
+        with copying(repository, files):
+            _check_out(repository, commit, files, index)
+            for path, inner in _submodules(repository, commit):
+                _export(repository / path, commit_of(repository / path, inner), files / path)
         files.rename(tree)
     except OSError:
         if not tree.is_dir():  # else another process was faster

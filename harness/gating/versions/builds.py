@@ -25,6 +25,7 @@ from harness.live.containers.base import image_id
 from harness.live.reaper import watched
 from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
+from harness.planning.cache_access import barriers_to, copying, directory_for
 from harness.planning.versions import without_repository
 from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux
@@ -99,14 +100,17 @@ class Builder:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
             recipe = (RECORD_FORMAT, self.root, self.command, self._variables(), self.makes_image, inside)
             inputs = ascii((recipe, digests, sorted(edited.items())))
-            tree = cache.cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
+            builds = directory_for("builds", barriers_to(self.root))
+            tree = builds / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
             with locked(tree):
                 if not (tree / BUILD_FILE).is_file() or (self.makes_image and not _image_id(tree)):
                     cache.make_room(tree, _remove_image)
                     if self.makes_image:
                         tree.with_suffix(HAS_IMAGE).touch()
-                    _copy(sources, edited, tree, self.changed)
+                    shutil.rmtree(tree, ignore_errors=True)  # an earlier build has failed
+                    with copying(self.root, tree):
+                        _copy(sources, edited, tree, self.changed)
                     record.write_text(json.dumps(self._executed(name, tree, inside, digests)), "ascii")
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
             products, read, period = json.loads(record.read_bytes())
@@ -143,6 +147,7 @@ class Builder:
 
     def _run(self, command: str, name: str, tree: Path, inside: Path) -> None:
         log = tree.with_suffix(".log")
+        log.touch(0o600)
         variables = without_repository(os.environ)
         variables |= {IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
         shell_command = ["/bin/sh", "-c", command]
@@ -177,7 +182,6 @@ class Order(NamedTuple):
 
 def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Collection[str]) -> None:
     """Copy the files as new and unread, because a compiler's cache may trust their times."""
-    shutil.rmtree(tree, ignore_errors=True)  # an earlier build has failed
     now = time.time()
     for path, file in sources.items():
         (tree / path).parent.mkdir(parents=True, exist_ok=True)

@@ -22,6 +22,7 @@ from harness.gating.versions.change import Change
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.third_party.versions import Version
 from harness.planning import cache, versions
+from harness.planning.cache_access import ONLY_ROOT, barriers_to, directory_for
 from splitbrain_io.console import detail
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
@@ -45,6 +46,8 @@ class _Shipment(NamedTuple):
     directory: str
     imports: Sequence[str]
     installation: tuple[str, str]
+    is_public: bool
+    """whether every user can reach the project's files. A worker may have other users and groups"""
 
 
 @dataclass(frozen=True)
@@ -84,6 +87,7 @@ class Remote:
             str(Path.cwd()),
             [str(one) for one in imports if one.is_relative_to(root) and not versions.is_installed(one)],
             _installation(),
+            not any(map(barriers_to, {root, *(file.parent for file in files.values())})),
         )
         detail("sending both versions to the Dask workers" + (", which build them" if builds else ""))
         with Copies(self.cluster, partial(_unpack, shipment), self.note) as copies:
@@ -106,12 +110,13 @@ def _read(files: Mapping[str, Path]) -> Tree:
 def _unpack(shipment: _Shipment) -> Copy:
     """On a worker, write the versions into its cache and build them, unless they are there. Raises UsageError."""
     places = dict(zip(shipment.installation, _installation(), strict=True))
+    barriers = [] if shipment.is_public else [ONLY_ROOT]
     for commit, (directory, files) in shipment.commits.items():
-        places[directory] = _written(cache.cache_directory() / "versions" / commit, files)
+        places[directory] = _written(directory_for("versions", barriers) / commit, files)
     if shipment.working is not None:
         inner = [os.path.relpath(one, shipment.root) for one in shipment.repositories]
         name = _digest(shipment.working, inner)
-        places[shipment.root] = _written(cache.cache_directory() / "copies" / name, shipment.working, inner)
+        places[shipment.root] = _written(directory_for("copies", barriers) / name, shipment.working, inner)
     moves = Moves(places)
     start = Path(moves.text(shipment.directory))
     start.mkdir(parents=True, exist_ok=True)
@@ -149,5 +154,6 @@ def _write(file: Path, content: bytes, mode: int | None) -> None:
     if mode is None:
         file.symlink_to(os.fsdecode(content))
     else:
+        file.touch(0o600)
         file.write_bytes(content)
         file.chmod(mode)

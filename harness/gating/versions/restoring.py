@@ -22,6 +22,7 @@ from harness.gating.versions.builds import Builder, digest, files_below, id_of_i
 from harness.gating.versions.redacted_files import with_secrets
 from harness.live.third_party.versions import BUILD_FILE, Version
 from harness.planning import cache, versions
+from harness.planning.cache_access import PRIVATE, barriers_to, copying, directory_for
 from harness.planning.compose_upgrades import GENERATED
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec, moving_paths
@@ -96,7 +97,8 @@ class _Restorer:
         self._untracked = {name: file for name, file in untracked.items() if file.is_file()}
         digests = {name: digest(file) for name, file in self._untracked.items()}
         inputs = ascii((self.clone, self._base, sources.changed, sources.deleted, digests))
-        self._tree = cache.cache_directory() / "copies" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
+        copies = directory_for("copies", barriers_to(self.clone))
+        self._tree = copies / hashlib.sha256(inputs.encode()).hexdigest()[:20]
         self._of_files = Moves({sources.root: str(self._tree), sources.base_directory: str(self._base)})
 
     def restore(self, recipes: list[Recipe], spec: RunSpec, *, is_at_home: bool) -> Moves:
@@ -152,13 +154,15 @@ class _Restorer:
             cache.make_room(self._tree)
             part = self._tree.with_suffix(".part")
             shutil.rmtree(part, ignore_errors=True)
-            shutil.copytree(self._base, part, symlinks=True)
-            for name in self.sources.deleted:
-                _inside(part, name).unlink(missing_ok=True)
-            for name, file in self.sources.changed.items():
-                _write(_cleared(part, name), file)
-            for name, path in self._untracked.items():
-                shutil.copy(path, _cleared(part, name), follow_symlinks=False)
+            with copying(self.clone, part):
+                shutil.copytree(self._base, part, symlinks=True, dirs_exist_ok=True)
+                part.chmod(PRIVATE)  # it now has the mode of the base
+                for name in self.sources.deleted:
+                    _inside(part, name).unlink(missing_ok=True)
+                for name, file in self.sources.changed.items():
+                    _write(_cleared(part, name), file)
+                for name, path in self._untracked.items():
+                    shutil.copy(path, _cleared(part, name), follow_symlinks=False)
             objects = self.clone / versions.git(self.clone, "rev-parse", "--git-path", "objects")
             hashes = versions.git(self.clone, "rev-parse", "--show-object-format")
             versions.git(part, "init", "--quiet", f"--object-format={hashes}")
