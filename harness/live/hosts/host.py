@@ -48,6 +48,8 @@ PYTHON_MIN = (3, 11)
 PAUSE_S = 0.2
 PATH = 'export PATH="$PATH:/usr/sbin:/sbin"'
 INSTALL_S = 120.0
+NO_LEASE = 3
+"""the exit status of a script that finds something else in place of the run's folder"""
 SUPERVISOR = "harness/live/hosts/supervisor.py"
 
 LIVING = """living() {
@@ -71,9 +73,14 @@ for f in "$run"/*/pid-*; do
   read -r pid start < "$f"
   end "$pid" "$start" || exit 1
 done
-for again in 1 2 3 4 5; do rm -rf "$run" 2>/dev/null; [ -e "$run" ] || exit 0; sleep 0.1; done
+for again in 1 2 3 4 5; do
+  find "$run" -mindepth 1 -maxdepth 1 ! -name lease -exec rm -rf {} + 2>/dev/null && rm -rf "$run" 2>/dev/null
+  [ -e "$run" ] || exit 0
+  sleep 0.1
+done
 echo "cannot remove $run"; exit 1"""
-"""a script that ends the nodes of the run in folder ``$run``, and removes the folder"""
+"""a script that ends the nodes of the run in folder ``$run``, and removes the folder. The lease goes last, because
+without it no sweep would finish the work"""
 
 
 class Lease(msgspec.Struct, frozen=True):
@@ -90,6 +97,11 @@ class Lease(msgspec.Struct, frozen=True):
     def own(cls, run: Path) -> Lease:
         pid = os.getpid()
         return cls(socket.gethostname(), pid, start_time(pid), str(run.absolute()), namespace())
+
+    @property
+    def draft(self) -> str:
+        """The name of the run's folder until it has become ``run``."""
+        return f"run-{self.pid}-{self.start}"
 
     @property
     def dead(self) -> bool:
@@ -207,7 +219,10 @@ class Machine:
         return f"{self.name}: iptables does not work on this host: {done.last_line}" if done.status else ""
 
     def sweep(self, *, force: bool = False) -> int:
-        """Remove the runs whose harness process has died (all runs, with ``force``), and return how many."""
+        """Remove the runs whose harness process has died (all runs, with ``force``), and return how many.
+
+        Only a lease shows that a directory is a run's. All others may be the user's.
+        """
         folder = quote(self.host.folder)
         listing = self.station.run(
             f"cd {folder} 2>/dev/null || exit 0\n"
@@ -220,10 +235,10 @@ class Machine:
             try:
                 lease = msgspec.json.decode(text, type=Lease)
             except msgspec.MsgspecError:
-                lease = None  # no valid lock file: the run never started
-            if lease is None or lease.dead or force:
+                continue
+            if name in ("run", lease.draft) and (lease.dead or force):
                 if name == "run":  # first, because the next run may take the chain once the lock is gone
-                    self._clear_filters(CHAIN if lease and lease.namespace is None else self.chain)
+                    self._clear_filters(CHAIN if lease.namespace is None else self.chain)
                 self._clean(f"{self.host.folder}/{name}")
                 swept += 1
         return swept
@@ -231,15 +246,19 @@ class Machine:
     def hold(self, lease: Lease) -> None:
         """Lock the host for a run. Raises RemoteError, naming the current owner, if it is in use."""
         text = msgspec.json.encode(lease).decode()
-        new = f"run-{lease.pid}-{lease.start}"
+        new = lease.draft
         done = self.remote.run(
             f"cd {quote(self.host.folder)} && umask 077 && "
             f'if [ "$(cat run/lease 2>/dev/null)" = {quote(text)} ]; then exit 0; fi\n'
             f"rm -rf {new} && mkdir {new} && printf %s {quote(text)} > {new}/lease\n"
             f"[ -s {new}/lease ] && mv -T {new} run 2>/dev/null && exit 0\n"
-            f"rm -rf {new}; cat run/lease; exit 1",
+            f"rm -rf {new}; [ -e run ] && [ ! -e run/lease ] && exit {NO_LEASE}; cat run/lease; exit 1",
             repeatable=True,
         )
+        if done.status == NO_LEASE:
+            raise RemoteError(
+                f"{self.name}: {self.run} exists, and is no run of Splitbrain; move it, or set another `folder`"
+            )
         if done.status:
             try:
                 other = msgspec.json.decode(done.text.strip(), type=Lease)
@@ -300,7 +319,7 @@ class Machine:
         end = "" if before is None else f"end {before.pid} {before.start} || exit 1\n"
         supervisor = self.supervisor("start", place, incarnation, logs.limit_bytes(), *arguments)
         done = self.remote.run(
-            f"{LIVING}\n{end}mkdir -p {quote(place)}/data || exit 1\n"
+            f"{LIVING}\n{end}test -d {quote(self.run)} && mkdir -p {quote(place)}/data || exit 1\n"
             f"PYTHONPATH={quote(self.packages)} PYTHONDONTWRITEBYTECODE=1 exec {supervisor}",
             repeatable=True,
         )
@@ -344,7 +363,7 @@ class Machine:
         """Start the proxy process for the node's outgoing connections (harness/live/hosts/relay.py)."""
         place, packages = quote(f"{self.run}/{node}"), quote(self.packages)
         return self.station.session(
-            f"mkdir -p {place} && PYTHONPATH={packages} PYTHONDONTWRITEBYTECODE=1 "
+            f"test -d {quote(self.run)} && mkdir -p {place} && PYTHONPATH={packages} PYTHONDONTWRITEBYTECODE=1 "
             f"exec python3 -P -m harness.live.hosts.relay {place} 2>>{place}/relay.log"
         )
 
