@@ -186,7 +186,7 @@ class DaskCluster:
         except TimeoutError as e:
             raise UsageError(
                 f"--dask: the scheduler at {self._address} has no workers; start one with: dask worker "
-                f"{self._address}"
+                f"{self._address} --dashboard-address 127.0.0.1:0"
             ) from e
         for worker, found in self.ask(installed).items():
             if isinstance(found, Exception):

@@ -40,7 +40,11 @@ def cluster() -> Iterator[Any]:
     """Yield a cluster. It is small, because each campaign starts a process on each worker."""
     distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
     with distributed.LocalCluster(
-        n_workers=sized(1, 2), threads_per_worker=1, dashboard_address=":0", host="127.0.0.1"
+        n_workers=sized(1, 2),
+        threads_per_worker=1,
+        dashboard_address="127.0.0.1:0",
+        worker_dashboard_address="127.0.0.1:0",
+        host="127.0.0.1",
     ) as started:
         yield started
 
