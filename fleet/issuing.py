@@ -16,6 +16,7 @@ from fleet.ports import Addresses
 from nodes.files import write_atomically
 from splitbrain_io.console import say
 from splitbrain_io.errors import UsageError
+from splitbrain_io.git_ignore import keep_out_of_git
 
 
 def key_id(identity: Identity) -> str:
@@ -52,5 +53,6 @@ def save(identity: Identity, fleet_key: bytes, path: Path) -> None:
     if not fleet_key:
         raise UsageError("fleet agents: this needs the fleet's key; run it next to .fleet")
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    keep_out_of_git(path)
     data = identity.admitted_by(fleet_key.strip()).encode()
     write_atomically(path, data, 0o600, path.with_name(f".{path.name}.partial"))

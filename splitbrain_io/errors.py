@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from difflib import get_close_matches
 from pathlib import Path
 
@@ -24,8 +25,22 @@ def refused_file(path: Path | str, error: OSError, expected: str) -> UsageError:
     return UsageError(f"{one_line(str(path))}: {(error.strerror or str(error)).lower()}; expected {expected}")
 
 
-def check_output(path: Path, flag: str) -> None:
-    """Raise UsageError if the file that ``flag`` names cannot be written, before long work is started."""
+def is_among(path: Path, others: Iterable[Path | str | None]) -> bool:
+    """Return whether an existing file is one of the others, under any name."""
+    for other in filter(None, others):
+        with suppress(OSError, ValueError):
+            if path.samefile(other):
+                return True
+    return False
+
+
+def check_output(path: Path, flag: str, inputs: Iterable[Path | str | None] = ()) -> None:
+    """Raise UsageError if the file that ``flag`` names cannot be written, before long work is started.
+
+    It must be none of the command's ``inputs``, and no record of a stored run.
+    """
+    from splitbrain_io.stored_files import is_evidence  # noqa: PLC0415 (few programs write such a file)
+
     if not path.parent.is_dir():
         raise UsageError(
             f"{flag}: cannot write {path.name}, because the directory {path.parent} does not exist"
@@ -36,6 +51,10 @@ def check_output(path: Path, flag: str) -> None:
         raise UsageError(
             f"{flag}: cannot write {path.name}, because the directory {path.parent} is not writable"
         )
+    if is_evidence(path):
+        raise UsageError(f"{flag}: {path} is a record of a stored run; name another file")
+    if is_among(path, inputs):
+        raise UsageError(f"{flag}: {path} is an input of this command; name another file")
 
 
 def nearest(name: str, known: Iterable[str]) -> str:

@@ -16,6 +16,15 @@ RECORDS = ("run.yaml", "campaign.json", "change.txt")
 """such a directory has one of these"""
 NODE_DATA = ("node-data.json", "node-data.tar")
 """the index of the nodes' data, and the data as CI packs it"""
+EVIDENCE = (
+    *RECORDS,
+    *NODE_DATA,
+    *("history.jsonl", "trace.jsonl", "messages.jsonl", "altered.jsonl", "runs.jsonl", "schedule.yaml"),
+    *("results.json", "evidence.json", "experiments.json", "shrunk.json", "steps.json", "guest.json"),
+    *("gate.json", "sources.json", "tested.json", "used.json", "needs.json", "failure.json", "known.json"),
+    *("redacted.json", "pruned.txt", "test_shrunk.py", "SHA256SUMS", "nodes", "histories"),
+)
+"""the files and directories of a record that cannot be made again. Reports can, and users may add files"""
 CRASH_FILE = re.compile(rf"crash-{STAMP.pattern}\.txt")
 
 
@@ -26,6 +35,20 @@ def is_stored(file: Path) -> bool:
     if file.name in NODE_DATA and any(map(_is_record, _directories_of_store(file.parent))):
         return True
     return bool(CRASH_FILE.fullmatch(file.name)) or any(map(_is_record, file.parents))
+
+
+def is_evidence(file: Path) -> bool:
+    """Return whether a file is part of what a run, a campaign, a gate or a known failure has recorded."""
+    file = Path(os.path.realpath(file))
+    return any(
+        path.name in EVIDENCE and any(map(_holds_record, path.parents)) for path in (file, *file.parents)
+    )
+
+
+def _holds_record(directory: Path) -> bool:
+    """Unlike ``_is_record``, this accepts a run that was copied out of its store."""
+    is_run = all(os.path.lexists(directory / name) for name in ("run.yaml", "results.json"))
+    return is_run or _is_record(directory)
 
 
 def _directories_of_store(store: Path) -> Iterator[Path]:

@@ -81,7 +81,7 @@ def admit(machine: Annotated[str, typer.Argument(help="Its name in `status`.", m
 
 def issue(
     name: Name,
-    file: Annotated[Path, typer.Argument(help="The key file. Keep it out of Git.", metavar="FILE")],
+    file: Annotated[Path, typer.Argument(help="The key file, which Git will ignore.", metavar="FILE")],
     address: Annotated[
         str, typer.Option(help="The agent's nodes. Default: this machine's.", metavar="HOST:PORT,...")
     ] = "",

@@ -36,6 +36,7 @@ from nodes.request_limits import rejection
 from nodes.tcp.roster import Roster
 from splitbrain_io.console import say, say_error
 from splitbrain_io.errors import OK, UsageError, refused_file
+from splitbrain_io.git_ignore import keep_out_of_git
 
 if TYPE_CHECKING:
     from fleet.offline import Stored
@@ -45,6 +46,8 @@ ENVELOPE_BYTES = 1000
 MEMORY_PER_BYTE = 4
 """the least memory that an import needs for each byte of its file"""
 READ_BYTES = 1 << 20
+HEAD_BYTES, HEAD_FIELDS = 200, (b'"format":', b'"strategy":', b'"exported_at":')
+"""how every export begins"""
 
 TokensAbove = Annotated[
     int | None,
@@ -103,9 +106,19 @@ def _save(path: Path, data: bytes) -> None:
             path.write_bytes(data)
         else:
             target = path.resolve()
+            if target.exists() and not _is_export_or_empty(target):
+                raise UsageError(f"fleet export: {path} exists, and is no export; name another file")
+            keep_out_of_git(target)
             write_atomically(target, data, 0o600, target.with_name(f".{target.name}.partial"))
     except OSError as e:
         raise UsageError(f"fleet export: cannot write {path}: {e.strerror}") from e
+
+
+def _is_export_or_empty(path: Path) -> bool:
+    """Look only at the beginning, so that an export that was cut off does not stop all later backups."""
+    with path.open("rb") as file:
+        head = file.read(HEAD_BYTES)
+    return not head or (head.startswith(b"{") and all(field in head for field in HEAD_FIELDS))
 
 
 def import_(

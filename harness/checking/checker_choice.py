@@ -32,6 +32,7 @@ from harness.checking.aliases import checker_of_model
 from harness.checking.histories import opened
 from harness.checking.request import Found, Request
 from harness.errors import UsageError, as_usage_error, refused_file
+from splitbrain_io.errors import check_output
 
 HISTORY_FILE = "history.jsonl"
 TRACE_FILE = "trace.jsonl"
@@ -54,6 +55,8 @@ def judge(request: Request) -> Found:
     given = given_options(request.option or ())
     chosen = {"workload": request.workload} if request.workload is not None else {}
     with opened(request.history, request.form) as (path, read):
+        if request.report is not None:  # only now is it known which file of a directory has the history
+            check_output(request.report, "check: --report", (path, request.trace))
         check = _Check(request, path, remembering(read))
         options = {**given, **flag_options(request, request.model), **chosen}
         try:

@@ -60,7 +60,7 @@ def compare(
 
     percents = parse_tolerances(tolerance or (), OF_CAMPAIGNS)
     if report is not None:
-        check_output(report, "--report")
+        check_output(report, "--report", (first, second))
     opened = open_store(store)
     found = compared(side(opened, first), side(opened, second), percents)
     if report is not None:

@@ -16,6 +16,8 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, say_
 from harness.cli.latest import latest_run
 from harness.errors import UsageError, nearest, refused_file
 from harness.storage.store import Store, require_store, write_atomic
+from splitbrain_io.errors import check_output
+from splitbrain_io.git_ignore import keep_out_of_git
 from splitbrain_io.printable import printable
 
 if TYPE_CHECKING:
@@ -88,8 +90,14 @@ def export(
         raise UsageError(f"export: --from: unknown format {from_!r}{nearest(from_, histories.FORMATS)}")
     if output is None and format == "columns":
         raise UsageError("export: --format columns writes a binary file; specify its path with -o FILE")
-    path, found = histories.load(latest_run(history, HISTORY, store) or history, from_)
-    name = _MODULES.get(format, format)
+    return _export_history(latest_run(history, HISTORY, store) or history, from_, format, output)
+
+
+def _export_history(history: Path, from_: str, to: str, output: Path | None) -> int:
+    path, found = histories.load(history, from_)
+    if output is not None:
+        check_output(output, f"export: -o {output}", [path])
+    name = _MODULES.get(to, to)
     try:
         found = _without_secrets(found, path.parent)
         if output is None and sys.stdout.isatty():
@@ -105,11 +113,12 @@ def export(
         try:
             with scratch.open("wb") as out:
                 formats.write(found, out, name)
+            keep_out_of_git(output)
             scratch.replace(output)
         finally:
             scratch.unlink(missing_ok=True)
     except formats.CannotWriteError as e:
-        raise UsageError(f"{path}: cannot be written as {format}: {' '.join(str(e).split())}") from e
+        raise UsageError(f"{path}: cannot be written as {to}: {' '.join(str(e).split())}") from e
     except BrokenPipeError:
         raise
     except OSError as e:
@@ -143,6 +152,7 @@ def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
     try:
         artifact = Artifact(store.root, others)
         artifact.write(output)
+        keep_out_of_git(output)
     except OSError as e:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
     if artifact.foreign:
@@ -158,13 +168,14 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
     from harness.cli.replay import run_folder  # noqa: PLC0415 (only --issue needs them)
     from harness.report import issue  # noqa: PLC0415
     from harness.running.replay import in_original_directory, load_spec  # noqa: PLC0415
-    from harness.storage.archive import ARCHIVE, MARKDOWN, Archive  # noqa: PLC0415
+    from harness.storage.archive import ARCHIVE, MARKDOWN, Archive, is_as_exported  # noqa: PLC0415
 
     folder = run_folder(store.find(run), store)
     output = output or folder / "issue"
-    if (output / MARKDOWN).exists() and not (output / ARCHIVE).exists():
+    if (output / MARKDOWN).exists() and not is_as_exported(output):
         raise UsageError(
-            f"export: {output / MARKDOWN} exists, and is from no export; name another directory with -o"
+            f"export: {output / MARKDOWN} was edited, or is from no export; move it, or name another "
+            "directory with -o"
         )
     failure = issue.failure(folder.resolve())
     spec, made_by = load_spec(failure.run.folder)
@@ -174,8 +185,9 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
         text = issue.markdown(failure, archive)
         output.mkdir(parents=True, exist_ok=True)
         packed = archive.packed(text)
-        write_atomic(output / ARCHIVE, packed)
-        write_atomic(output / MARKDOWN, text)
+        for name, content in ((ARCHIVE, packed), (MARKDOWN, text.encode())):
+            keep_out_of_git(output / name)
+            write_atomic(output / name, content)
     except OSError as e:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
     for line in (*archive.notes, *archive.warnings):

@@ -162,20 +162,21 @@ def gate(
     from harness.gating.results.decision import SHORT_HASH_LENGTH  # noqa: PLC0415
     from harness.gating.scope import scope_of  # noqa: PLC0415
     from harness.hunting.orchestration import listed_names  # noqa: PLC0415
+    from harness.storage.provenance import inputs_of  # noqa: PLC0415
     from splitbrain_io.errors import check_output  # noqa: PLC0415
 
     # Check the arguments.
     tolerances = parse_tolerances(tolerance or [])
-    if junit is not None:
-        check_output(junit, "--junit")
-    if summary is not None:
-        check_output(summary, "--summary")
     fields = _run_fields(flags)
     real_only_arguments = arguments(fields) + _as_arguments(
         build=build, workload=workload, nemesis=nemesis, clusters=clusters, min_fault_runs=min_fault_runs
     )
     fields["options"] = parse_pairs(option or [], "gate: --option")
     specs = _resolve_systems(system or [], fields)
+    if junit is not None:
+        check_output(junit, "--junit", inputs_of(specs))
+    if summary is not None:
+        check_output(summary, "--summary", inputs_of(specs))
     if real_only_arguments and any(spec.simulated for spec in specs):
         flag = real_only_arguments[0].flag
         raise UsageError(f"gate: {flag} applies only to a client file, an adapter, --bin or a Compose file")

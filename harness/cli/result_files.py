@@ -12,8 +12,10 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, fromstring, tostring
 
 from harness.storage.store import write_atomic
+from splitbrain_io.errors import is_among
 from splitbrain_io.placeholders import MARK, is_placeholder
 from splitbrain_io.printable import printable
+from splitbrain_io.stored_files import is_evidence
 
 INPUT_SUFFIXES = (".yaml", ".yml", ".json", ".py")
 """If a flag lacks its value, as in ``run --junit campaign.yaml``, it names a file that must not be replaced."""
@@ -42,15 +44,21 @@ class ResultFiles(NamedTuple):
     def named_in(cls, argv: Sequence[str]) -> ResultFiles:
         """Find them without the parser, which rejects a whole command line for one mistake."""
         named: dict[str, Path] = {}
+        others: list[str] = []
         words = iter(argv[1:])
         for word in words:
             flag, has_value, value = word.partition("=")
             if flag in ("-h", "--help", "--dry-run"):
                 return cls()
-            if flag in ("--junit", "--summary", "--arg"):  # the value of --arg may look like a flag
+            if flag in ("--junit", "--summary"):
                 value = value if has_value else next(words, "")
-                if value and not value.startswith("-") and not value.endswith(INPUT_SUFFIXES):
+                if value and not value.startswith("-"):
                     named[flag] = Path(value).absolute()
+            elif word == "--arg":  # its value may look like a flag
+                others.append(next(words, "").rpartition("=")[2])
+            else:
+                others += [word, word.rpartition("=")[2]]
+        named = {flag: path for flag, path in named.items() if not _may_be_input(path, others)}
         return cls(argv[0], named.get("--junit"), named.get("--summary"))
 
     def start(self) -> None:
@@ -75,6 +83,17 @@ class ResultFiles(NamedTuple):
             _replace(self.junit, mark + _junit(self.command, notice, junit))
         if self.summary:
             _replace(self.summary, mark + f"{_markdown(self.command, notice)}{summary}".encode())
+
+
+def _may_be_input(path: Path, words: Sequence[str]) -> bool:
+    """Return whether a file must stay until the command, which knows its inputs, has accepted it as an output."""
+    if path.name.endswith(INPUT_SUFFIXES) or is_among(path, words) or is_evidence(path):
+        return True
+    with suppress(OSError):  # a campaign may name a program
+        if path.is_file():
+            with path.open("rb") as file:
+                return file.read(4).startswith((b"#!", b"\x7fELF"))
+    return False
 
 
 def _replace(path: Path, content: bytes) -> None:

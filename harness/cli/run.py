@@ -7,6 +7,7 @@ import sys
 import sysconfig
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Annotated
 
@@ -61,6 +62,7 @@ from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
+from harness.storage.provenance import inputs_of
 from harness.storage.store import utc_now, write_atomic
 from splitbrain_io.console import is_verbose
 from splitbrain_io.english import count
@@ -128,7 +130,7 @@ def run(
 
     requested_files = {flag: path for flag, path in (("--junit", junit), ("--summary", summary)) if path}
     for flag, path in requested_files.items():
-        check_output(path, flag)
+        check_output(path, flag, chain([campaign], inputs_of(run.spec for run in planned)))
     remote_pool = place_of(dask, jobs)
     run_store = open_store(store)
     known_failures = of_systems(run_store, (run.spec for run in planned if run.expect == "valid"))

@@ -331,3 +331,11 @@ def _host_names(spec: RunSpec) -> set[str]:
     """Return the hosts, addresses and users in the run's file of SSH hosts."""
     text = Path(spec.hosts).read_text(errors="replace") if spec.hosts and Path(spec.hosts).is_file() else ""
     return set(re.findall(r"""\b(?:name|host|address|user)"?:\s*["']?([\w.:-]+)""", text)) - {"root"}
+
+
+def is_as_exported(directory: Path) -> bool:
+    """Return whether the Markdown in a directory equals its copy in the archive beside it."""
+    with suppress(OSError, EOFError, KeyError, tarfile.TarError), tarfile.open(directory / ARCHIVE) as tar:
+        packed = tar.extractfile(f"{TOP}/{MARKDOWN}")
+        return packed is not None and packed.read() == (directory / MARKDOWN).read_bytes()
+    return False

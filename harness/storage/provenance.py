@@ -8,7 +8,7 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from hashlib import blake2b
 from importlib.metadata import version
@@ -16,10 +16,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from checkers.options import declared
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import files_to_record
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
@@ -92,6 +94,14 @@ def program_files(spec: RunSpec) -> list[str]:
         }
         named += [source.parent / text for text in sorted(texts) if RELATIVE_FILE.fullmatch(text)]
     return [str(path) for path in named if path.is_file()]
+
+
+def inputs_of(specs: Iterable[RunSpec]) -> Iterator[str]:
+    """Yield the paths of the user's files that these runs read, among words that name no file."""
+    for spec in {msgspec.json.encode(replace(spec, seed=0)): spec for spec in specs}.values():
+        yield from (*files_to_record(spec), *own_files(spec), *program_files(spec))
+        yield from filter(None, (spec.bin, spec.hosts))
+        yield from (word.rpartition("=")[2] for word in spec.args)
 
 
 def named_files(spec: RunSpec) -> dict[str, Any]:

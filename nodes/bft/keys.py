@@ -140,9 +140,14 @@ def main(arguments: list[str]) -> int:
     if len(arguments) < 3:
         sys.stderr.write("usage: python -m nodes.bft.keys DIR CHAIN MEMBER...\n")
         return 2
+    from splitbrain_io.git_ignore import keep_out_of_git  # noqa: PLC0415  nodes do not need it
+
     folder, chain, *members = arguments
+    folders = {owner: Path(folder) / owner for owner in (*members, CLIENTS)}
     try:
-        make({owner: Path(folder) / owner for owner in (*members, CLIENTS)}, chain)
+        make(folders, chain)
+        for made in folders.values():
+            keep_out_of_git(made / PRIVATE)
     except OSError as e:
         sys.stderr.write(f"python -m nodes.bft.keys: {e.filename}: {e.strerror}\n")
         return 2

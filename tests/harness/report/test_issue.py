@@ -52,6 +52,19 @@ def test_an_archive_repeats_the_failure_after_the_original_files_are_gone(tmp_pa
     assert again.identical or again.other_build
 
 
+def test_an_export_can_be_repeated_until_its_text_is_edited(tmp_path):
+    write(tmp_path, {"rules.py": "def never(nodes):\n    assert False\n"})
+    spec = RunSpec(invariants=[f"{tmp_path}/rules.py:never"], nodes=1, time_limit=0.5, rate=10, quiet=0)
+    execute(spec, tmp_path / "run", report=False)
+    for _ in range(2):
+        exported(tmp_path / "run", tmp_path / "out")
+    text = tmp_path / "out/issue.md"
+    text.write_text(edited := f"{text.read_text()}My notes\n")
+    with pytest.raises(UsageError, match="edited"):
+        exported(tmp_path / "run", tmp_path / "out")
+    assert text.read_text() == edited
+
+
 def test_a_compose_project_is_packed_without_its_secrets(tmp_path, monkeypatch):
     project, run = tmp_path / "shop", tmp_path / "run"
     compose = "services:\n  db:\n    env_file: settings\n    environment: [DB_PASSWORD=pw4Tq9zz, REGION]\n"
