@@ -115,6 +115,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "uuid.uuid4": (),
     "asyncio.run": ("harness/live", "nodes", "fleet/cli/encryption.py"),
     "subprocess.run": (
+        "splitbrain_io/git_ignore.py",
         "harness/live",
         "harness/demos/fleet_board.py",
         "harness/planning/versions.py",
