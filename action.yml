@@ -145,14 +145,16 @@ runs:
         GATE_ROOT: ${{ steps.source.outputs.root }}
         GATE_COMMAND: ${{ steps.install.outputs.splitbrain }}
       run: |
-        rm -f junit.xml summary.md
+        results=$(mktemp -d "$RUNNER_TEMP/splitbrain-results.XXXXXX")
+        echo "results=$results" >> "$GITHUB_OUTPUT"
         # xargs splits at spaces and honours quotes, but expands nothing.
         xargs printf '%s\0' <<<"$GATE_ARGS" > "$RUNNER_TEMP/splitbrain-args"
         mapfile -d '' args < "$RUNNER_TEMP/splitbrain-args"
         # The event's base can be older than the commit into which GitHub has merged the pull request.
         base=origin/$GITHUB_BASE_REF
         if [ "$GITHUB_EVENT_NAME" = pull_request ] && [ "$(git rev-parse HEAD)" = "$GITHUB_SHA" ]; then base=HEAD^; fi
-        gate=("$GATE_COMMAND" gate --base "${GATE_BASE:-$base}" "${args[@]}" --junit junit.xml --summary summary.md)
+        gate=("$GATE_COMMAND" gate --base "${GATE_BASE:-$base}" "${args[@]}")
+        gate+=(--junit "$results/junit.xml" --summary "$results/summary.md")
         sudo=()
         if [ "$GATE_ROOT" = true ]; then
           sudo=(sudo)
@@ -184,11 +186,13 @@ runs:
       env:
         GATE_COMMAND: ${{ steps.install.outputs.splitbrain }}
         GATE_STORE: ${{ steps.gate.outputs.store }}
+        GATE_RESULTS: ${{ steps.gate.outputs.results }}
       run: |
         artifact=$(mktemp -d "$RUNNER_TEMP/splitbrain-artifact.XXXXXX")
         echo "directory=$artifact" >> "$GITHUB_OUTPUT"
         code=0
-        "$GATE_COMMAND" export --artifact "$artifact" --store "$GATE_STORE" --include junit.xml --include summary.md || code=$?
+        "$GATE_COMMAND" export --artifact "$artifact" --store "$GATE_STORE" \
+          --include "$GATE_RESULTS/junit.xml" --include "$GATE_RESULTS/summary.md" || code=$?
         [ ! -f "$artifact/summary.md" ] || cat "$artifact/summary.md" >> "$GITHUB_STEP_SUMMARY"
         exit "$code"
     - uses: actions/upload-artifact@v6

@@ -71,9 +71,12 @@ class Runner:
         (self.top / name).write_text(f"#!{shutil.which('bash')}\n{script}\n")
         (self.top / name).chmod(0o755)
 
-    def stand_in(self, gate: str, export: str = 'mkdir -p "$3"; cp summary.md "$3" || true') -> None:
-        """Replace `splitbrain` by scripts. By default, its export only copies the summary."""
-        self.add_program("tools/splitbrain", f'if [ "$1" = export ]; then {export}; exit; fi\n{gate}')
+    def stand_in(self, gate: str, export: str = 'mkdir -p "$3"; cp "$summary" "$3" || true') -> None:
+        """Replace `splitbrain` by scripts, which get `$junit` and `$summary`. Export only copies the summary."""
+        files = "junit=${*: -3:1} summary=${*: -1}"
+        self.add_program(
+            "tools/splitbrain", f'{files}\nif [ "$1" = export ]; then {export}; exit; fi\n{gate}'
+        )
 
     def use(self, action: Mapping[str, Any], **inputs: str) -> int:
         """Execute a composite action, and return the exit code of its first failed step."""

@@ -20,7 +20,7 @@ from tests.harness.gating.projects import git
 pytestmark = pytest.mark.needs("git")
 
 ACTION = yaml.safe_load((pages.DOCS.parent / "action.yml").read_text())
-ECHO = 'printf "%s\\n" "$@" > summary.md'
+ECHO = 'printf "%s\\n" "$@" > $summary'
 SHORT = (
     "--system splitbrain/client.py --nodes 1 --workload register --nemesis kill:one --minutes 0.1 --time-limit 1 "
     "--rate 30 --recovery-s 2 --clusters 2 --seed 1 --tolerance 1000"
@@ -122,7 +122,7 @@ def test_all_variables_pass_through_sudo_but_no_command_line(job, call, is_actio
         "my-name": "1",
     }
     job.variables |= own
-    job.stand_in("env -0 > summary.md")
+    job.stand_in("env -0 > $summary")
     code = (
         job.use(ACTION, args="-v") if is_action else job.execute(generated_steps(call, "--bin", "./kv"), {})
     )
@@ -156,7 +156,7 @@ def test_root_is_the_default_only_on_githubs_runners(job, runner, root, missing,
 def test_the_nodes_and_later_steps_keep_the_python_of_the_job(job):
     job.add_program("tools/python", "echo own")
     show = 'python; echo "$PATH ${LD_LIBRARY_PATH-unset}"'
-    job.stand_in(f"({show}) > summary.md")
+    job.stand_in(f"({show}) > $summary")
     assert job.execute([{"run": show}], {}) == 0
     before = job.printed
     assert job.use(ACTION, args="-v", install="redis") == 0, job.printed
@@ -173,6 +173,16 @@ def test_a_python_that_cannot_find_its_library_is_told_where_it_is(job):
     assert job.use(ACTION, args="-v") == 0, job.printed
 
 
+def test_the_action_leaves_the_files_of_the_checkout_alone(job):
+    own = {"junit.xml": "an earlier step's", "summary.md": "the project's"}
+    commit(job.workspace, own)
+    job.stand_in("echo gate | tee $junit $summary", SPLITBRAIN)
+    assert job.use(ACTION, args="-v") == 0, job.printed
+    assert not git(job.workspace, "status", "--porcelain")
+    uploaded = {file.name: file.read_text() for file in job.artifacts["splitbrain-gate"].iterdir()}
+    assert uploaded == dict.fromkeys(own, "gate\n")
+
+
 def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
     assert job.use(ACTION, args="-v") == 0
     job.stand_in("exit 254")
@@ -185,7 +195,7 @@ def test_a_second_use_compiles_nothing_and_shows_no_earlier_summary(job):
 @pytest.mark.parametrize("root", ["true", "false"])
 @pytest.mark.parametrize("name", ["INT", "TERM"])
 def test_a_cancelled_step_stops_the_gate_and_shows_its_summary(job, root, name):
-    reporting = "trap 'sleep 0.2; echo stopped > summary.md; exit 130' TERM"
+    reporting = "trap 'sleep 0.2; echo stopped > $summary; exit 130' TERM"
     waiting = "for _ in $(seq 600); do sleep 0.05; done"
     job.stand_in(f"{reporting}; sleep 0.2; kill -{name} $PPID; {waiting}")
     before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell cannot trap an ignored signal
@@ -200,7 +210,7 @@ def test_a_cancelled_step_stops_the_gate_and_shows_its_summary(job, root, name):
 def test_the_artifact_and_the_summary_have_no_secret_and_no_name_that_github_rejects(job, call, is_action):
     store = "my runs" if is_action else "store"
     node = f"{store}/gate/a/20270101T000000Z-1/nodes/n0"
-    files = f"'{node}'/{{data/key,c:d,stderr.log}} summary.md junit.xml"
+    files = f"'{node}'/{{data/key,c:d,stderr.log}} $summary $junit"
     job.stand_in(f"mkdir -p '{node}/data'; echo \"up $API_TOKEN\" | tee {files}", SPLITBRAIN)
     job.variables["API_TOKEN"] = "Inv3nted1"
     steps = generated_steps(call, "--bin", "./kv")
