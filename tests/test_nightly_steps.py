@@ -153,3 +153,11 @@ def test_the_list_the_functions_and_the_workflow_agree():
     assert min(nights.values()) >= 1
     workflow = yaml.safe_load((ROOT / ".github/workflows/nightly.yaml").read_text())
     assert set(workflow["jobs"]["step"]["strategy"]["matrix"]["step"]) <= nights.keys()
+
+
+def test_a_failed_step_uploads_only_what_export_writes():
+    steps = yaml.safe_load((ROOT / ".github/workflows/nightly.yaml").read_text())["jobs"]["step"]["steps"]
+    script = "".join(step.get("run", "") for step in steps)
+    [uploaded] = [step["with"]["path"] for step in steps if "upload-artifact" in step.get("uses", "")]
+    [written] = re.findall(r"splitbrain export --artifact ([\w/]+)", script)
+    assert f'--volume "{uploaded.replace("${{ runner.temp }}", "$RUNNER_TEMP")}:{written}"' in script

@@ -33,17 +33,15 @@ jobs:
       # The script needs root on Debian, and starts a container engine of its own.
       - run: |
           docker run --rm --init --privileged --volume /var/lib/docker --volume "$RUNNER_TEMP/bin:/usr/local/sbin" \
-            --volume "$PWD:/src" --workdir /src --env NIGHTLY_ALL=${{ inputs.all && '1' || '0' }} \
+            --volume "$RUNNER_TEMP/artifact:/artifact" --volume "$PWD:/src" \
+            --workdir /src --env NIGHTLY_ALL=${{ inputs.all && '1' || '0' }} \
             "python:$(cat .python-version)-bookworm" sh -ec '
             git config --system safe.directory "*"
-            .ci/nightly ${{ matrix.step }}'
-      - run: sudo chown -R "$USER" .
+            .ci/nightly ${{ matrix.step }} || { .venv/bin/splitbrain export --artifact /artifact; exit 1; }'
+      - run: sudo chown -R "$USER" . "$RUNNER_TEMP/artifact"
         if: always()
       - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: nightly-${{ matrix.step }}
-          path: |
-            store/
-            !store/**/latest
-            !store/**/*[":<>|*?]*
+          path: ${{ runner.temp }}/artifact
