@@ -23,7 +23,13 @@ from harness.storage import logs
 from harness.storage.launch import read_launches
 from harness.storage.provenance import local_objects, recorded_test
 from harness.storage.publishing import Publisher, fingerprints_of
-from harness.storage.redaction import COMMON, Redactor, secrets_among, spelled_credentials
+from harness.storage.redaction import (
+    COMMON,
+    Redactor,
+    is_recognizable_variable,
+    secrets_among,
+    spelled_credentials,
+)
 from harness.storage.replacer import Replacer, spliced
 from harness.storage.run_reader import Run
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, file_sha256
@@ -167,7 +173,13 @@ class Archive:
         """Map secret values to dummies. One value gets one dummy in all files, so that they still agree."""
         for path, text in texts.items():
             self._publisher.study(path.name, text, is_source=path.name != RUN_FILE)
-        secrets = [v for v in secrets_among(self.redactor.variables).values() if not COMMON.fullmatch(v)]
+        names = " ".join(map(self._name, texts.keys() & self.files.found.keys()))
+        secrets = [
+            value
+            for name, value in secrets_among(self.redactor.variables).items()
+            # Files keep their names, so a word in one must stay in the texts that refer to it.
+            if is_recognizable_variable(name, value) and not (COMMON.fullmatch(value) and value in names)
+        ]
         literals = [one for path, text in texts.items() for one in spelled_credentials(path.name, text)]
         counts = Counter(one.value for one in literals)
         finder = Replacer(dict.fromkeys(counts, ""))
@@ -182,7 +194,7 @@ class Archive:
     def _without_passwords(self, name: str, text: str) -> str:
         """Replace the passwords that are also ordinary words, but only where they are named as passwords."""
         edits = []
-        for value, start, is_password, _ in spelled_credentials(name, text):
+        for value, start, is_password, *_ in spelled_credentials(name, text):
             if is_password and value not in self._dummies.values():
                 dummy = self._dummies.setdefault(value, _dummy(value, len(self._dummies) + 1))
                 edits.append((start, value, dummy))

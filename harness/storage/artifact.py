@@ -20,9 +20,10 @@ import yaml
 from harness.errors import UsageError
 from harness.storage.fingerprints import FINGERPRINTS_FILE, Fingerprints
 from harness.storage.gate_sources import SOURCES_FILE, File, Sources, blob_id, read_sources
-from harness.storage.marker import foreign_entry
+from harness.storage.local_secrets import local_secrets
+from harness.storage.marker import foreign_entry, marked_root
 from harness.storage.publishing import Publisher
-from harness.storage.redaction import Redactor, is_private_file, secrets_of_variables
+from harness.storage.redaction import Redactor, is_private_file
 from harness.storage.store import DEFAULT_STORE, DROPPED, RUN_FILE, file_sha256
 from harness.storage.supplied_secrets import REDACTED_FILE, Redacted
 
@@ -40,14 +41,14 @@ class Artifact:
         self.unreadable: list[Path] = []
         self.copied = 0
         self.changed = 0
-        self._directories: list[Path] = []
+        self._directories = [marked_root(root) or root]  # a store within another has its fingerprints there
         place = _place(root, DEFAULT_STORE)
         self._places = {
             path: place / path.relative_to(root) for path in ([] if self.foreign else self._files(root))
         }
         self._places |= {path: _place(path, path.name) for path in others if path.is_file()}
         redactor = Redactor([], is_reversible=True)
-        for value, name in secrets_of_variables(os.environ).items():
+        for value, name in local_secrets().items():
             redactor.learn([value], name)
         self._publisher = Publisher(redactor, Fingerprints(self._directories))
 

@@ -12,14 +12,15 @@ from typing import Literal
 
 import msgspec
 
-from harness.storage.credentials import credentials
+from harness.storage.credentials import CERTAIN_NAME, credentials, secret_parts
 from harness.storage.fingerprints import note_secrets
 from harness.storage.redaction import (
-    COMMON,
     MASK,
     PRIVATE_KEY,
     Redactor,
     is_private_file,
+    is_recognizable,
+    recognizable_credentials,
     secrets_among,
     secrets_of_file,
     secrets_of_variables,
@@ -87,12 +88,15 @@ def record_launch(
             values += secrets_of_file(text)
         elif text:
             files[name] = text
-            found = [*_secrets_in(text)]
-            secrets += [Secret("file", name)] if found else []
-            values += found
-    of_arguments = [*_secret_arguments(words), *_secrets_in(" ".join(words))]
-    values += of_arguments
-    note_secrets(folder, {value: "" for value in values if not COMMON.fullmatch(value)} | given)
+            secrets += [Secret("file", name)] if any(_secrets_in(text)) else []
+            values += _recognizable_in(text)
+    of_flags = dict(_secret_arguments(words))
+    of_arguments = [*of_flags, *_secrets_in(" ".join(words))]
+    values += [
+        value for value, is_certain in of_flags.items() if is_recognizable(value, is_certain=is_certain)
+    ]
+    values += _recognizable_in(" ".join(words))
+    note_secrets(folder, dict.fromkeys(values, "") | given)
 
     redactor = Redactor([], variables, keeps_places=True)
     for value, name in given.items():
@@ -138,23 +142,26 @@ def _small_text(path: Path) -> str:
     return ""
 
 
-def _secret_arguments(words: Sequence[str]) -> Iterator[str]:
-    """Yield the whole values of flags such as ``--password``, whatever characters they have."""
+def _secret_arguments(words: Sequence[str]) -> Iterator[tuple[str, bool]]:
+    """Yield the whole secret of each flag such as ``--password``, and whether it is certainly one."""
     for before, word in pairwise(words):
         flag = _flag(before, word)
         value = word.removeprefix(f"{flag}=")
-        if (
-            value
-            and not value.startswith("--")
-            and not os.path.lexists(value)
-            and any(credentials(f"{flag} value"))
-        ):
-            yield value
+        if not value or value.startswith("--") or os.path.lexists(value):
+            continue
+        if any(credentials(f"{flag} value")):  # too short for a vague name
+            yield value, bool(CERTAIN_NAME.search(flag))
+        elif not FLAG.match(value):
+            yield from ((part, True) for part in secret_parts(flag, value))
 
 
 def _secrets_in(text: str) -> Iterator[str]:
     yield from (credential.value for credential in credentials(text))
     yield from secrets_by_form(text, with_random=True)
+
+
+def _recognizable_in(text: str) -> list[str]:
+    return [*recognizable_credentials(text), *secrets_by_form(text, with_random=True)]
 
 
 def _shown(word: str, secrets: Sequence[str], redactor: Redactor) -> str:

@@ -20,10 +20,10 @@ from harness.storage.credentials import credentials
 from harness.storage.fingerprints import Fingerprints
 from harness.storage.marker import marked_root
 from harness.storage.redaction import (
-    COMMON,
     RANDOM,
     Redactor,
     is_private_file,
+    is_recognizable,
     json_strings,
     recorded_secrets,
     secrets_of_file,
@@ -107,8 +107,9 @@ def _unusual(text: str) -> list[str]:
 def _spelled(name: str, text: str) -> list[str]:
     return [
         value
-        for value, _, is_password, _ in spelled_credentials(name, text)
-        if (RANDOM.fullmatch(value) and not value.isdigit()) or (is_password and not COMMON.fullmatch(value))
+        for value, _, is_password, _, is_certain in spelled_credentials(name, text)
+        if (RANDOM.fullmatch(value) and not value.isdigit())
+        or (is_password and is_recognizable(value, is_certain=is_certain))
     ]
 
 

@@ -14,11 +14,11 @@ from functools import cache, cached_property, lru_cache
 from pathlib import Path, PurePath
 from urllib.parse import quote
 
-from harness.storage.credentials import NAMES, Credential, credentials
+from harness.storage.credentials import CERTAIN_NAME, NAMES, Credential, credentials, secret_parts
 from harness.storage.replacer import Replacer, spliced
 from splitbrain_loader.names import ROOT
 
-SECRET_NAME = re.compile(rf"{NAMES}|(?:^|_)(?:key|pass|pw|auth|dsn)(?:_|$)", re.IGNORECASE)
+SECRET_NAME = re.compile(rf"{NAMES}|(?:^|_)(?:key|pass|pw|auth|dsn)(?:_|$)|cookie$", re.IGNORECASE)
 SECRET_FIELD = re.compile(
     rf"(?:{NAMES}|(?<![a-z])(?:pwd?|pass|auth|jwt|dsn)|authorization|cookie|session[_-]?(?:id|key))"
     r"""(?:s|[_-]?(?:key|base|value|hash)){0,3}"\s{0,9}:""",
@@ -41,7 +41,15 @@ RANDOM = re.compile(r"(?=.*[\d!@#%^*+]).{6,}|.{20,}")
 CUT_MAX = 200
 """no excerpt that ends with an ellipsis is longer"""
 COMMON = re.compile(r"[a-z]{0,10}|[\d.]{0,7}|.{0,5}")
-"""values that also occur by chance, and so cannot be replaced wherever they appear"""
+"""values that may also occur by chance. They are replaced wherever they appear only if they are certainly secrets"""
+WELL_KNOWN = re.compile(
+    r".{0,5}|0?123456?7?|654321|(\d)\1*0*|\d*\.[\d.]*"
+    r"|password|passwd|secret|changeme|changeit|example|default|testing|(en|dis)abled|required|optional"
+    r"|postgres(ql)?|mariadb|mongodb|valkey|cassandra|cockroach|rabbitmq|zookeeper|elastic|clickhouse|consul|oracle"
+    r"|docker|python|database|cluster|server|client|master|replica|system|splitbrain|jepsen"
+    r"|invoke|process|nemesis|register|counter|append|transfer|partition|invalid|unknown|timeout|history"
+)
+"""values that are too short to recognize, default passwords, and words that programs and records need"""
 LOCAL_TOPS = "home|Users|root|tmp|opt|mnt|srv|media|private|var/tmp|var/folders"
 MASK = "REDACTED"
 PLACEHOLDER = re.compile(rf"{MASK}\(([\w.-]+)\)")
@@ -62,6 +70,20 @@ KEY_FILE = re.compile(r"(.*[_.-])?(pass(word|wd)|secret|token|key)[_-]?(file)?(\
 """further such names of files. Directories with these names are often packages"""
 
 
+def is_recognizable(value: str, *, is_certain: bool) -> bool:
+    """Return whether a secret can be replaced wherever it appears, and not only where it is named."""
+    return not COMMON.fullmatch(value) or (is_certain and not WELL_KNOWN.fullmatch(value))
+
+
+def is_recognizable_variable(name: str, value: str) -> bool:
+    return is_recognizable(value, is_certain=bool(SECRET_NAME.search(name) and CERTAIN_NAME.search(name)))
+
+
+def recognizable_credentials(text: str) -> Iterator[str]:
+    """Yield the credentials of a command or its configuration that can be replaced wherever they appear."""
+    return (one.value for one in credentials(text) if is_recognizable(one.value, is_certain=one.is_certain))
+
+
 def secrets_among(variables: Mapping[str, str]) -> dict[str, str]:
     """Return the variables whose names suggest secrets, except those that name files."""
     return {
@@ -73,10 +95,13 @@ def secrets_among(variables: Mapping[str, str]) -> dict[str, str]:
 
 def secrets_of_variables(variables: Mapping[str, str]) -> dict[str, str]:
     """Map the secrets in variables to the variables' names, or to "" if they are only a part, as in a URL."""
-    found = {part.value: "" for value in variables.values() for part in credentials(value)}
+    named = secrets_among(variables)
+    found = {part: "" for value in variables.values() for part in recognizable_credentials(value)}
+    for name, value in named.items():
+        parts = secret_parts(name, value)
+        found |= {part: "" for part in parts if is_recognizable(part, is_certain=part != value)}
     found |= {value: name for name, value in variables.items() if GENERATED.fullmatch(value)}
-    found |= {value: name for name, value in secrets_among(variables).items()}
-    return {value: name for value, name in found.items() if not COMMON.fullmatch(value)}
+    return found | {value: name for name, value in named.items() if is_recognizable_variable(name, value)}
 
 
 def is_private_file(name: str) -> bool:
@@ -87,9 +112,10 @@ def is_private_file(name: str) -> bool:
 
 def secrets_of_file(text: str) -> Iterator[str]:
     """Yield the secrets in a private file: its credentials, and the lines that are a value alone."""
-    values = [credential.value for credential in credentials(text)]
-    values += re.findall(r"(?m)^[ \t]*(?![\w.-]+=[^=\s]|\[.*\]$)(\S+)[ \t\r]*$", text)
-    return (value for value in values if not COMMON.fullmatch(value))
+    yield from recognizable_credentials(text)
+    values = re.findall(r"(?m)^[ \t]*(?![\w.-]+=[^=\s]|\[.*\]$)(\S+)[ \t\r]*$", text)
+    is_whole_file = values == [text.strip()]
+    yield from (value for value in values if is_recognizable(value, is_certain=is_whole_file))
 
 
 def spelled_credentials(name: str, text: str) -> list[Credential]:
@@ -126,7 +152,7 @@ class _Names:
         self._rare = {
             value: label(name)
             for name, value in reversed(list(variables.items()))
-            if not COMMON.fullmatch(value)
+            if is_recognizable_variable(name, value)
         }
         forms = {
             form: name
@@ -280,8 +306,11 @@ def recorded_secrets(text: str) -> Iterator[str]:
             if is_secret and not literal.isdigit():
                 with suppress(ValueError):
                     value = json.loads(literal)
-                    if RANDOM.fullmatch(value) and not value.isdigit():
-                        yield value
+                    parts = (
+                        value,
+                        *secret_parts("cookie", value),
+                    )  # a header's cookies, or a user's password
+                    yield from (part for part in parts if RANDOM.fullmatch(part) and not part.isdigit())
 
 
 def _literals(text: str) -> Iterator[tuple[int, str, bool]]:

@@ -29,7 +29,9 @@ class Replacer:
             start = found.start()
             position = start + 1
             for length in self._lengths[found[0]]:
-                if (old := text[start : start + length]) in self._replacements:
+                if (old := text[start : start + length]) in self._replacements and not _is_within_number(
+                    text, start, old
+                ):
                     yield start, old
                     position = start + len(old)
                     break
@@ -46,6 +48,14 @@ def spliced(text: str, edits: Iterable[tuple[int, str, str]]) -> str:
         parts += [text[position:start], new]
         position = start + len(old)
     return "".join([*parts, text[position:]])
+
+
+def _is_within_number(text: str, start: int, old: str) -> bool:
+    """Return whether digits are only a part of a number, such as a time."""
+    end = start + len(old)
+    return old.isdigit() and (
+        text[max(0, start - 2) : start].removesuffix(".")[-1:].isdigit() or text[end : end + 1].isdigit()
+    )
 
 
 def _tree(words: list[str]) -> str:

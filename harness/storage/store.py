@@ -169,9 +169,9 @@ def create_root(root: Path) -> None:
 def _note_variables(root: Path) -> None:
     """Let an export recognize this command's secrets, even if another step of a CI job makes it."""
     from harness.storage.fingerprints import note_secrets  # noqa: PLC0415 (few commands need them)
-    from harness.storage.redaction import secrets_of_variables  # noqa: PLC0415
+    from harness.storage.local_secrets import local_secrets  # noqa: PLC0415
 
-    note_secrets(root, secrets_of_variables(os.environ))
+    note_secrets(root, local_secrets())
 
 
 def _unusable(directory: Path, error: OSError) -> UsageError:
