@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from checkers.declarations import FOREVER_S, option_value
-from checkers.faults import Fault, away, faults
+from checkers.faults import PROBE, Fault, away, faults
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import Record, TraceEvent
 from checkers.requests import resolved
@@ -107,7 +107,10 @@ class FaultAware(Stepwise):
         self._last_op = self._last_event = 0
 
     def observe(self, op: Op) -> None:
-        self._last_op = max(self._last_op, op.time)
+        if (
+            op.process != NEMESIS or op.f != PROBE
+        ):  # its writes would hide the state in which the nodes had settled
+            self._last_op = max(self._last_op, op.time)
         self._nemesis.observe(op)
 
     def violated(self) -> bool:

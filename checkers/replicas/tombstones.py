@@ -12,6 +12,7 @@ are ignored, because the disk may have lost them.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from copy import deepcopy
 from typing import Any
 
 import msgspec
@@ -64,6 +65,8 @@ class Tombstones(FaultAware):
         self._members: dict[str, _Member] = {}
         self._removes: set[str] = set()
         self._changed = 0
+        self._at_rest: tuple[int, dict[str, _Member], int] | None = None
+        """when the last period of ``settle_s`` without updates ended, and the members and ``_changed`` until then"""
 
     def observe_trace(self, event: TraceEvent) -> None:
         self._last_event = max(self._last_event, event.time)
@@ -82,6 +85,8 @@ class Tombstones(FaultAware):
         if event.kind == "forgot":
             member.removes.pop(name, None)
             return
+        if event.time - self._changed >= self._settle:
+            self._at_rest = event.time, deepcopy(self._members), self._changed
         self._changed = max(self._changed, event.time)
         origin, _, text = name.rpartition(":")
         if text.isdecimal():
@@ -96,6 +101,10 @@ class Tombstones(FaultAware):
 
     def result(self) -> Result:
         end = self._last_op or self._last_event  # events after the last op come from shutting the run down
+        if (
+            self._at_rest is not None and self._at_rest[0] >= end and self._last_op
+        ):  # the probe ended the rest
+            _, self._members, self._changed = self._at_rest
         spans = self._nemesis.spans(end)
         calm = max(self._changed, spans[-1][1] if spans else 0)
         coverage = {"removes": len(self._removes), "members": len(self._members)}

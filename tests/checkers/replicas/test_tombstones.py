@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from checkers.history import NEMESIS, Op
 from checkers.replicas.tombstones import Tombstones
 from tests.checkers.histories import types
 from tests.checkers.replicas.fault_ops import ops
-from tests.checkers.traces import Event, judge
+from tests.checkers.traces import MS, Event, judge
 
 NODES = ["n0", "n1"]
 STARTED: list[Event] = [(node, "started", {}, 0) for node in NODES]
@@ -21,6 +22,15 @@ def removed(node: str = "n0", at_ms: int = 200) -> Event:
 def found(*events: Event, fault_ms: int = 1000) -> list[str]:
     history = ops(("partition", ["n1"], 500, fault_ms), end=20_000)
     return types(judge(Tombstones(), *STARTED, *events, ops=history, nodes=NODES))
+
+
+@pytest.mark.parametrize(("earlier", "expected"), [(LATER, ["kept-tombstone"]), ([], [])])
+def test_the_probe_neither_hides_a_tombstone_nor_makes_it_due(earlier, expected) -> None:
+    history = ops(("partition", ["n1"], 500, 1000), end=20_000)
+    history.append(Op(len(history), 20_002 * MS, NEMESIS, "info", "probe"))
+    probed: Event = ("n0", "update", {"id": "n0/a:9", "f": "add", "value": 9}, 20_001)
+    result = judge(Tombstones(), *STARTED, removed(), *earlier, probed, ops=history, nodes=NODES)
+    assert types(result) == expected
 
 
 def test_a_record_that_nobody_needs_is_told() -> None:
