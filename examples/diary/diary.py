@@ -11,6 +11,7 @@ from pathlib import Path
 
 service = runpy.run_path(str(Path(__file__).with_name("client.py")))
 port, command, requests = service["port"], service["command"], {"read", "write"}
+__splitbrain__ = service["__splitbrain__"]
 turn, numbers = threading.Lock(), itertools.count()
 
 

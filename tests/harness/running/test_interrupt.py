@@ -101,8 +101,8 @@ def test_a_run_on_real_processes(tmp_path: Path, call: Call, number: signal.Sign
     assert sum(o.type == "ok" for o in found) > 50
     for what in (folder, folder / "history.jsonl"):
         done = call("check", str(what), "--json")
-        assert done.code == 0, done
-        assert json.loads(done.out)["valid"] is True
+        assert done.code == 2, done  # a run that did not finish cannot pass
+        assert json.loads(done.out)["anomalies"] == []
         assert json.loads(done.out)["operations"] == len(found)
 
 
@@ -127,7 +127,7 @@ def test_a_campaign_on_real_processes(tmp_path: Path, call: Call, number: signal
     _, entries = read_journal(folder)
     assert [e.number for e in entries] == [0]
     (second,) = folder.glob("runs/00002-*/history.jsonl")
-    assert call("check", str(second)).code == 0
+    assert call("check", str(second)).code == 2
     before = (folder / entries[0].folder / "history.jsonl").read_bytes()
     done = call("run", "c.yaml", "--jobs", "1", "--resume")
     assert done.code == 0, done
