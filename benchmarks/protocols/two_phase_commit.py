@@ -7,7 +7,7 @@ only read ends with its vote. Transactions are strictly serializable.
 
 Simplified: the process tree has two levels, shards are not replicated, and logs are never compacted. A transaction
 that meets a lock aborts instead of waiting, so there are no deadlocks. While a coordinator is down, its prepared
-branches keep their locks, and transactions on those keys fail with a conflict.
+branches keep their locks, and transactions on those keys fail with a conflict. So none may fail for good.
 """
 
 from collections.abc import Mapping
@@ -45,7 +45,7 @@ Key = int | str
 Body = dict[str, Any]
 Ops = list[tuple[str, Key, Any]]
 
-COORDINATORS = Group("coordinator", 2, may_fail=1)
+COORDINATORS = Group("coordinator", 2)
 SHARDS = Group("shard", 3, serves=False)
 INQUIRE_TICKS = 4  # a shard asks about a branch that is this old
 TIMEOUT_TICKS = 12  # a coordinator aborts a transaction that is still undecided
