@@ -81,6 +81,6 @@ def test_an_upgrade_fails_if_it_renames_a_field_of_a_queued_job(
         store=tmp_path / "store",
     )
     assert outcome.signs == signs
-    assert "charged 0" in outcome.diagnosis if signs else outcome.verdict == "valid"
+    assert "not charged" in outcome.diagnosis if signs else outcome.verdict == "valid"
     assert git(shop, "status", "--short").split() == ["M", "shop.py"]
     assert git(shop, "diff") == before
