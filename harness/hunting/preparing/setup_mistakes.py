@@ -182,15 +182,19 @@ async def _look(
     found.checked.append(REQUESTS)
     probed = await register_probe.wrong_result(planned, cluster, history) if planned.sut.is_probed else ""
     cause = found.client_mistake = _client_mistake(planned, history, results)
+    has_leads = bool(writers) and planned.sut.is_probed and node_files_and_ports.has_leads(planned)
+    wrong_leader = await node_files_and_ports.wrong_leader(planned, cluster, history) if has_leads else ""
+    if wrong_leader:  # A follower that is taken for the leader fails the proof of service.
+        results = [result for result in results if result.checker != "progress"]
     found.mistakes += (
         _with_stall(one, cluster) for one in _of_requests(planned, history, reason, results, probed, cause)
     )
     if not (writers and planned.sut.is_probed):
         return
-    if node_files_and_ports.has_leads(planned):
+    if has_leads:
         found.checked.append(HOOKS)
-        if text := await node_files_and_ports.wrong_leader(planned, cluster, history):
-            found.mistakes.append(Mistake(HOOKS, text))
+    if wrong_leader:
+        found.mistakes.append(Mistake(HOOKS, wrong_leader))
     if found.problems or not may_kill or not lost_connection.applies_to(planned):
         return
     found.checked.append(OUTCOMES)
