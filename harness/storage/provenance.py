@@ -21,7 +21,6 @@ from msgspec.structs import replace
 from checkers.options import declared
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import files_to_record
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
@@ -98,6 +97,8 @@ def program_files(spec: RunSpec) -> list[str]:
 
 def inputs_of(specs: Iterable[RunSpec]) -> Iterator[str]:
     """Yield the paths of the user's files that these runs read, among words that name no file."""
+    from harness.planning.system_registry import files_to_record  # noqa: PLC0415 (imports every system)
+
     for spec in {msgspec.json.encode(replace(spec, seed=0)): spec for spec in specs}.values():
         yield from (*files_to_record(spec), *own_files(spec), *program_files(spec))
         yield from filter(None, (spec.bin, spec.hosts))
