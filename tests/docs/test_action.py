@@ -161,7 +161,7 @@ def test_the_nodes_and_later_steps_keep_the_python_of_the_job(job):
     before = job.printed
     assert job.use(ACTION, args="-v", install="redis") == 0, job.printed
     assert job.page.read_text() == before
-    assert job.execute([{"run": show}, {"run": job.outputs["splitbrain"]}], {}) == 0
+    assert job.execute([{"run": show}, {"run": f"{job.outputs['splitbrain']} /dev/null"}], {}) == 0
     assert job.printed == before
 
 
