@@ -431,7 +431,7 @@ class Progress(Running):
             return False
         if self._is_final(streak):
             return rule.is_failing(streak, max(faults.calm, self._final or 0))
-        # The final requests only read, so they do not show whether writes that timed out early had stalled for good.
+        # Without a probe, the final requests only read, so writes that timed out early may have stalled for good.
         is_whole = streak.node is None and streak.key is None
         is_impatient = streak.failures[-1].excuse is Excuse.IMPATIENT
         overdue_from = max(faults.calm, streak.failures[0].sent) + self._allowance

@@ -219,7 +219,7 @@ class NemesisDriver:
         for _ in planned:
             await self._runtime.receive(done, None)
         if isinstance(self._awaited, AwaitedWrite) and not self._why_stuck:
-            # The final requests only read, so this is the last chance to see that the system accepts writes again.
+            # The checkers of results do not see the probe, so they need a write between the last fault and the reads.
             await self._await_service(self._runtime.now())
 
     async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
