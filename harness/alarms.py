@@ -16,6 +16,8 @@ Look = Callable[[FrameType | None], None]
 """It gets the frame that was interrupted, in which any exception that it raises appears."""
 
 _looks: list[Look] = []
+_busy = threading.Lock()
+"""This is held during a look. A second one would raise its exception in the first, or in a finalizer that it runs."""
 
 
 @contextmanager
@@ -34,8 +36,11 @@ def looking(look: Look) -> Iterator[None]:
 
 
 def _look_all(frame: FrameType | None) -> None:
-    for look in reversed(_looks):
-        look(frame)
+    if _busy.locked():
+        return
+    with _busy:
+        for look in reversed(_looks):
+            look(frame)
 
 
 @contextmanager
