@@ -253,9 +253,9 @@ def campaign(advice: Advice) -> dict[str, Any]:
     elif advice.strategy == "hybrid":
         # A spare node is added where there is none, or no voter could be replaced.
         nodes = min(max(advice.members, advice.voters + 1), PROVED_NODES_MAX)
-        config = {**HYBRID.usual["config"], "voters": advice.voters}
+        config = {**HYBRID.defaults["config"], "voters": advice.voters}
         defaults |= {"system": "hybrid", "nodes": nodes, "rate": 100, "options": {"config": config}}
-        matrix = {"workload": [HYBRID.usual["workload"]], "nemesis": [["partition", "kill", "pause"]]}
+        matrix = {"workload": [HYBRID.defaults["workload"]], "nemesis": [["partition", "kill", "pause"]]}
     elif advice.strategy == "tendermint":
         defaults |= {"system": "fleet-bft", "liars": advice.may_lie}
         matrix = {"workload": ["tasks", "register"], "nemesis": [["byzantine"]]}
@@ -274,7 +274,11 @@ def campaign(advice: Advice) -> dict[str, Any]:
     if advice.strategy == "hybrid":
         # Random kills rarely outlast the waiting time, so in half of the runs the leader dies for good.
         seeds["count"] //= 2
-        death = {"workload": HYBRID.usual["workload"], "faults": HYBRID.usual["faults"], "time_limit": 10}
+        death = {
+            "workload": HYBRID.defaults["workload"],
+            "faults": HYBRID.defaults["faults"],
+            "time_limit": 10,
+        }
         runs += [
             {"name": "replacement", "defaults": death, "seeds": seeds},
             {"name": "replacement-processes", "defaults": as_processes | death},

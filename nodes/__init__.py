@@ -4,7 +4,6 @@ A protocol is a core, a state machine: it turns events into effects, such as mes
 host performs the effects, in the order given.
 """
 
-from splitbrain_loader import installations, old_imports
+from splitbrain_loader import installations
 
 __path__ = installations.search_path(__name__, __path__)
-old_imports.install()

@@ -18,7 +18,6 @@ from nodes.kernel import Core
 from nodes.liar import Way
 from nodes.promises import Group, Needs, Promises
 from nodes.wal import Wal
-from splitbrain_loader.renamed import alias_fields
 
 Build = Callable[[str, tuple[str, ...], str | None, dict[str, Any]], Core]
 """``(node_id, node_ids, bug, config)``: makes one member's core. Raises ValueError on a bad config or unknown bug"""
@@ -211,6 +210,8 @@ class Membership(msgspec.Struct, frozen=True):
 GAUGES = {"commit_index": ("commit", "index"), "apply_index": ("apply", "index")}
 """``System.gauges`` of a protocol with a replicated log: name in a node's status -> (kind of event, field)"""
 
+REMOVED_FIELDS = {"bears": "tolerates", "judging": "checker_options", "usual": "defaults"}
+
 
 class System(msgspec.Struct, frozen=True):
     """The metadata that the harness needs to run and check a protocol. docs/system-reference.md lists the fields."""
@@ -232,8 +233,6 @@ class System(msgspec.Struct, frozen=True):
     unpromised: tuple[str, ...] = ()
     """the older form of ``Promises.unclaimed``. Hunts leave out the workloads that use these checkers. It turns off
     ``progress`` and the monitors that Splitbrain adds, but not those in ``monitors`` or a workload's own checks"""
-    bears: frozenset[str] = frozenset()
-    """the older name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}
     """planted bugs by name"""
     roles: Roles = LED
@@ -329,10 +328,6 @@ class System(msgspec.Struct, frozen=True):
     """``(config)``: how long an idle session lasts; None: for ever. Short runs do not retry if that is brief"""
     nodes_min: int = 1
     """the fewest nodes with which the whole protocol is in use; hunts draw no smaller clusters"""
-    judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_settings
-    """the older name of ``checker_options``"""
-    usual: Mapping[str, Any] = {}
-    """the older name of ``defaults``"""
     tolerates: frozenset[str] = frozenset()
     """faults that this protocol tolerates and some others do not, such as ``disk:lost``"""
     checker_options: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_settings
@@ -370,10 +365,15 @@ class System(msgspec.Struct, frozen=True):
     """setting -> values with which nodes soon work off a thousand requests. Hunts choose among them, in place of the
     ``small`` limits, for runs with ``request:burst``. None: there are no such runs
     """
-    _aliased: tuple[Any, ...] = ()
+    # These exist only to be rejected with their new names, by the constructor and by ``replace`` alike.
+    bears: None = None
+    judging: None = None
+    usual: None = None
 
     def __post_init__(self) -> None:
-        alias_fields(self, tolerates="bears", checker_options="judging", defaults="usual")
+        for old, new in REMOVED_FIELDS.items():
+            if getattr(self, old) is not None:
+                raise TypeError(f"System has no field `{old}`; rename it to `{new}`")
         counts = ("may_fail", "may_lie", "answers", "may_replace")
         for name in (*counts, "recovery_s", "lease_s", "drift_ppm", "replacement_s"):
             if type(value := getattr(self, name)) in (int, float):  # a number stands for a constant

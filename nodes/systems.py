@@ -44,7 +44,7 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
     said = {
         name: getattr(system, name)
         for name in System.__struct_fields__
-        if name != "_aliased" and getattr(system, name) != getattr(silent, name)
+        if getattr(system, name) != getattr(silent, name)
     }
     said |= {"any_data": system.any_data, "overload": system.overload}  # it may have a store of its own
     if "tuned" in said:  # its settings may be of another type

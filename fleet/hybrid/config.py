@@ -191,6 +191,3 @@ def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
         "healthy_after_s": settings.healthy_after_ms / 1000,
         "contact_s": (settings.fresh_ms(n) + settings.raft.election_ms_max) / 1000,
     }
-
-
-judging = checker_options  # released name

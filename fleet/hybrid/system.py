@@ -97,4 +97,3 @@ SYSTEM = System(
     discovers=lambda _: True,
     logged=frozenset({"replacing", "promoting", "voters", "contact"}),
 )
-USUAL = DEFAULTS  # released name

@@ -215,6 +215,3 @@ def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     mult = config.get("suspicion_mult", GossipConfig().suspicion_mult)  # a subclass may have more settings
     plain = {} if config.get("lifeguard", True) else {"trusts_suspicions": True}
     return {"standstill_nodes": mult if mult > 2 else n + 1, **plain}
-
-
-judging = checker_options  # released name

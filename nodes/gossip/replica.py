@@ -25,7 +25,6 @@ from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, Dot, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.validation import is_valid
-from splitbrain_loader.renamed import Renamed
 
 AGREED = 3
 """after this many probes in a row from members with the same updates, a member stops sending news of updates: if some
@@ -113,8 +112,6 @@ class Replica:
     def syncing(self) -> bool:
         """Whether this member started empty and still awaits its initial sync from a peer."""
         return self._initial_sync.lasts
-
-    young = Renamed("syncing")
 
     def recover(self, records: Iterable[GossipRecord]) -> None:
         for record in records:

@@ -56,7 +56,6 @@ from nodes.raft.reads import Reads, Rounds
 from nodes.raft.service import MEMBERS, TRANSFER, Forwarding, Forwards
 from nodes.raft.snapshots import Incoming, Outgoing, Snapshots, Transfer
 from nodes.sessions import Sessions
-from splitbrain_loader.renamed import Renamed
 
 __all__ = ["CANDIDATE", "FOLLOWER", "LEADER", "MS", "Raft", "RaftConfig"]
 
@@ -96,16 +95,6 @@ class Raft:
     """the protocol version that every release of this system supports"""
     last_version: ClassVar[int] = VERSION
     """the version that this release supports. A state machine raises it when it gets new request types"""
-    edition = Renamed("version")
-    first_edition = Renamed("first_version")
-    last_edition = Renamed("last_version")
-
-    def __init_subclass__(cls, **arguments: Any) -> None:
-        """Let a subclass declare its protocol versions by their released names."""
-        super().__init_subclass__(**arguments)
-        for old, new in (("first_edition", "first_version"), ("last_edition", "last_version")):
-            if isinstance(vars(cls).get(old), int) and new not in vars(cls):
-                setattr(cls, new, vars(cls)[old])
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
         self.id = node_id

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, TypeAlias
 
 import msgspec
 
 from nodes.kernel import Message, Record
 from nodes.raft.configurations import Configuration
-from splitbrain_loader.renamed import Renamed, RenamedKeywords
 
 VERSION = 1
 """the version of the protocol: 1 brought pre-votes, snapshots, changes of members and the time in the log. Members
 use new features once all of them have reported that they know them
 """
-EDITION = VERSION  # released name
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -129,9 +127,7 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
     """whether the follower can join pieces that are ``cut``; earlier releases cannot"""
 
 
-class Heartbeat(
-    Message, metaclass=RenamedKeywords, frozen=True, tag="heartbeat", gc=False, omit_defaults=True
-):
+class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):
     """Suppresses elections and carries the commit index. Reads wait until a majority acknowledges their ``round``."""
 
     term: int
@@ -146,13 +142,8 @@ class Heartbeat(
     pause_ms: int = 0
     """how long the large message that follows may take to arrive"""
 
-    edition = Renamed("version")
-    _released_keywords: ClassVar = {"edition": "version"}
 
-
-class HeartbeatReply(
-    Message, metaclass=RenamedKeywords, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True
-):
+class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
     term: int
     round: int
     version: int = msgspec.field(default=0, name="edition")
@@ -163,9 +154,6 @@ class HeartbeatReply(
     """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
     pause_ms: int = 0
     """as in ``Heartbeat``. Such a reply is unasked, and has ``round`` 0"""
-
-    edition = Renamed("version")
-    _released_keywords: ClassVar = {"edition": "version"}
 
 
 class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True):
@@ -211,7 +199,7 @@ class PendingRead(msgspec.Struct, frozen=True, gc=False):
     """the member that forwarded the request; None if the client sent it to this one"""
 
 
-class HardState(Record, metaclass=RenamedKeywords, frozen=True, tag="hard", gc=False):
+class HardState(Record, frozen=True, tag="hard", gc=False):
     """Raft's persistent ``currentTerm`` and ``votedFor``, plus the protocol version."""
 
     term: int
@@ -220,9 +208,6 @@ class HardState(Record, metaclass=RenamedKeywords, frozen=True, tag="hard", gc=F
     """the protocol version in use: the members have reported that they support it (``VERSION``)"""
     fresh: bool = False
     """whether ``version`` is still 0 although this node has supported version 1 ever since its disk was empty"""
-
-    edition = Renamed("version")
-    _released_keywords: ClassVar = {"edition": "version"}
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):

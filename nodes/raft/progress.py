@@ -7,7 +7,6 @@ from collections.abc import Iterable
 
 from nodes.raft.config import LONG_AGO
 from nodes.raft.snapshots import Transfer
-from splitbrain_loader.renamed import Renamed
 
 
 class Progress:
@@ -32,7 +31,6 @@ class Progress:
         "transfer",
         "version",
     )
-    edition = Renamed("version")
 
     def __init__(self, next_index: int) -> None:
         self.next = next_index

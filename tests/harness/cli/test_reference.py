@@ -9,7 +9,7 @@ import pytest
 
 from harness.cli import reference
 from nemeses import registry as nemeses
-from nodes.description import System
+from nodes.description import REMOVED_FIELDS, System
 from tests.command_line import Call
 
 DOCS = Path(__file__).parents[3] / "docs"
@@ -91,4 +91,4 @@ def test_into_replaces_only_the_table_between_the_released_markers(call: Call) -
 def test_the_reference_of_system_is_current_and_complete() -> None:
     text = (DOCS / "system-reference.md").read_text(encoding="utf-8")
     assert runpy.run_path(str(DOCS / "system_reference.py"))["page"]() == text, "run `make reference`"
-    assert [name for name in System.__struct_fields__ if f"| `{name}` |" not in text] == ["_aliased"]
+    assert [name for name in System.__struct_fields__ if f"| `{name}` |" not in text] == [*REMOVED_FIELDS]

@@ -43,7 +43,7 @@ def test_each_kind_says_what_the_harness_must_find_out(tmp_path):
 def test_tolerated_faults_are_read_by_either_name(name):
     adapter = type("Mine", (Adapter,), {"name": "mine", "requests": {"read"}, name: {"disk:lost"}})()
     assert of_adapter(adapter).tolerates == {"disk:lost"}
-    protocol = replace(RAFT, sessions=False, hand_over="", **{name: frozenset({"disk:lost"})})
+    protocol = replace(RAFT, sessions=False, hand_over="", tolerates=frozenset({"disk:lost"}))
     assert of_protocol(protocol).tolerates == {"disk:lost"}
 
 
