@@ -25,6 +25,8 @@ from checkers.registry import UnknownCheckerError, create, names, with_declarati
 from checkers.result import Anomaly, Result, merge
 from checkers.unused import Options
 from splitbrain_loader import installations, old_imports
+lazy from checkers.attempts import attempt, remembering
+lazy from checkers.columns import History, columnar
 
 __path__ = installations.search_path(__name__, __path__)
 old_imports.install()
@@ -60,9 +62,6 @@ def check(
     MalformedHistoryError, UnknownCheckerError, OSError, and ValueError for a model, a function or an option that the
     checker does not know. What was assumed or not used is in ``coverage["notes"]``.
     """
-    from checkers.attempts import attempt, remembering  # noqa: PLC0415 (listing the names of checkers needs no numpy)
-    from checkers.columns import History, columnar  # noqa: PLC0415
-
     judge = create(checker) if isinstance(checker, str) else checker
     if isinstance(checker, str):
         own = {name: value for name, value in options.items() if name not in Meant._fields}

@@ -19,6 +19,7 @@ from checkers.options import declared
 from checkers.result import Result
 from checkers.synonyms import SIGNS, usual
 from checkers.unused import ANY, INVALID, Then, Unused
+lazy from checkers.txn.prefilled import may_be_prefilled
 
 TRANSACTIONS = {"list-append": "append", "rw-register": "w"}
 """checker of transactions -> its micro-operation that writes"""
@@ -151,8 +152,6 @@ def of_registers(history: History) -> Iterator[Unused]:
 
 def of_transactions(history: History, checker: str) -> Iterator[Unused]:
     """Describe the guess that keys start empty, if some key was never read as empty and may have been prefilled."""
-    from checkers.txn.prefilled import may_be_prefilled  # noqa: PLC0415 (only invalid transactions need it)
-
     if may_be_prefilled(history, TRANSACTIONS[checker]):
         what = (
             "the keys may have had initial values: some were read with a value that nothing had written yet"

@@ -10,16 +10,16 @@ from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from importlib.metadata import EntryPoint
 
 from checkers.declarations import Description, Severity, description, final_violations, guarantee_in_force
 from checkers.record import Checker
 from checkers.result import Result
-
-if TYPE_CHECKING:
-    from importlib.metadata import EntryPoint
-
-    from checkers.online import Online
+lazy from checkers.online import Online
+lazy from checkers.periodic import Periodic
+lazy from checkers.user_file import checker
+lazy from splitbrain_loader import plugins
 
 GROUP = "splitbrain.checkers"
 
@@ -91,8 +91,6 @@ class UnknownCheckerError(LookupError):
 
 def entry_points(*, group: str) -> Iterable[EntryPoint]:
     """Return the entry points that installed packages register under ``group``."""
-    from splitbrain_loader import plugins  # noqa: PLC0415 (its import costs more than a small history's verdict)
-
     return plugins.entry_points(group=group)
 
 
@@ -171,8 +169,6 @@ def online(name: str, options: Mapping[str, Any], clock: Callable[[], float] | N
         return judge
     if not final_violations(factory):
         return None
-    from checkers.periodic import Periodic  # noqa: PLC0415 (it needs numpy, which names and help do not)
-
     return Periodic(factory(), options, clock)
 
 
@@ -183,8 +179,6 @@ def _observes(factory: Any) -> bool:
 def _factory(name: str) -> Any:
     """Return the class or function that creates the checker of this name; None if there is none."""
     if name.endswith(".py"):
-        from checkers.user_file import checker  # noqa: PLC0415 (it needs numpy, which names and help do not)
-
         return checker(name)
     target = BUILT_IN.get(RELEASED_NAMES.get(name, name))
     if target is None:

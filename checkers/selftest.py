@@ -28,6 +28,7 @@ from typing import Any
 
 import msgspec
 from msgspec.structs import replace
+lazy import yaml
 
 from checkers import registry
 from checkers.columns import columnar
@@ -75,8 +76,6 @@ class Outcome(msgspec.Struct):
 
 def cases(name: str) -> list[Case]:
     """Load a checker's self-test cases, or return [] if it has none. Raises PairsError for a malformed file."""
-    import yaml  # noqa: PLC0415 (only the self-test reads YAML)
-
     path = _cases_path(name)
     if path is None or not path.is_file():
         return []

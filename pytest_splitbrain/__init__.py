@@ -16,6 +16,7 @@ from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+lazy from hashlib import sha256
 
 import pytest
 
@@ -170,8 +171,6 @@ def _seed_of(item: pytest.Item) -> int | None:
 
 def _cache_key(item: pytest.Item) -> str:
     """Return where the seed and effort of a failed test are kept. One key for each, as workers write at once."""
-    from hashlib import sha256  # noqa: PLC0415 (only failures need it)
-
     return f"splitbrain/{sha256(os.fsencode(item.nodeid)).hexdigest()}"
 
 

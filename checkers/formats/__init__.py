@@ -19,17 +19,22 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
+from typing import Any, BinaryIO, NamedTuple
 
 from checkers.formats._detection import BEGINNINGS, uncommented
 from checkers.formats._errors import CannotWriteError
 from checkers.formats._input import unmarked
 from checkers.formats._plain import plain
 from checkers.history import MalformedHistoryError, Op
-
-if TYPE_CHECKING:
-    from checkers.columns import History
-    from checkers.formats._fields import Fields
+lazy from checkers.columns import History
+lazy from checkers.formats import _records, _unread
+lazy from checkers.formats._drained import drained
+lazy from checkers.formats._fields import FINAL, Fields
+lazy from checkers.formats._keyed import keyed
+lazy from checkers.formats._missing_invocations import apart, begun, without_markers
+lazy from checkers.formats._numbers import with_numbers
+lazy from checkers.formats._ordered import ordered
+lazy from checkers.functions import renamed
 
 AUTO = "auto"
 
@@ -101,8 +106,6 @@ def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
 @contextmanager
 def reader(path: Path, form: str = AUTO, *, in_order: bool = True) -> Iterator[Callable[[Meant], History]]:
     """Yield a function that reads the history with given options. It can be called again, even for a pipe."""
-    from checkers.formats._ordered import ordered  # noqa: PLC0415 (it needs numpy)
-
     with nullcontext(path) if path.is_dir() else plain(path) as file:
 
         def read_as(meant: Meant) -> History:
@@ -116,8 +119,6 @@ def reader(path: Path, form: str = AUTO, *, in_order: bool = True) -> Iterator[C
 
 
 def _read(file: Path, name: str, meant: Meant) -> History:
-    from checkers.formats._fields import Fields  # noqa: PLC0415 (it needs numpy)
-
     fields = Fields(meant.fields, meant.types, meant.names)
     if fields.named and name == "jsonl":
         name = "elle-json"  # unlike jsonl, this reader accepts ops that lack standard fields
@@ -130,8 +131,6 @@ def _read(file: Path, name: str, meant: Meant) -> History:
             if not fields.is_foreign:
                 raise
     if found is None or fields.is_foreign:
-        from checkers.formats import _records  # noqa: PLC0415
-
         if not hasattr(module(name), "records"):
             raise ValueError(
                 f"the options `fields` and `types` do not apply to the format {name}, whose fields are fixed"
@@ -145,12 +144,6 @@ def _read(file: Path, name: str, meant: Meant) -> History:
 
 def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool) -> History:
     """Normalize a parsed history: rename functions, add missing invocations and processes, and split off keys."""
-    from checkers.formats import _unread  # noqa: PLC0415
-    from checkers.formats._drained import drained  # noqa: PLC0415
-    from checkers.formats._fields import FINAL  # noqa: PLC0415
-    from checkers.formats._keyed import keyed  # noqa: PLC0415
-    from checkers.formats._missing_invocations import apart, begun, without_markers  # noqa: PLC0415 (they need numpy)
-
     size, history = len(history), without_markers(history)
     fields.markers += size - len(history)
     history.notes += tuple(fields.notes())
@@ -170,16 +163,10 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
 def translated(history: History, meant: Meant) -> History:
     """Rename functions, split off keys and convert numbers as ``meant``. Raises ValueError if that does not fit."""
     if meant.names is not None:
-        from checkers.functions import renamed  # noqa: PLC0415 (it needs numpy)
-
         history = renamed(history, meant.names)
     if meant.keys:
-        from checkers.formats._keyed import keyed  # noqa: PLC0415
-
         history = keyed(history, meant.keys)
     if meant.numbers:
-        from checkers.formats._numbers import with_numbers  # noqa: PLC0415
-
         history = with_numbers(history)
     return history
 

@@ -18,6 +18,7 @@ from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError
 from checkers.synonyms import is_function, spelled
 from checkers.unused import flags
+lazy from checkers.formats import _layout, _times
 
 Record = dict[str, Any]
 
@@ -266,8 +267,6 @@ class Fields:
             for unread in self.unread
             for record in self.passed[unread]
         ]
-        from checkers.formats import _layout  # noqa: PLC0415 (most files need no guess)
-
         roles = _layout.guessed(_layout.flattened(sample, {}), {})
         found = {name: role for name, role in roles.items() if name.split(".")[0] in self.unread}
         if "process" in {*self.met, *found.values()}:
@@ -284,8 +283,6 @@ class Fields:
 
 
 def is_time(value: Any) -> bool:
-    from checkers.formats import _times  # noqa: PLC0415 (slow to import, and most files have integer times)
-
     return _times.parsed(value) is not None
 
 

@@ -6,6 +6,8 @@ from checkers import registry
 from checkers.declarations import Topic
 from checkers.models import MODELS, user_file
 from harness.errors import UsageError, nearest
+lazy from checkers.txn.isolation import ALIASES, FORBIDDEN
+lazy from workloads import registry as workloads
 
 # names of workloads, checkers and models elsewhere (Jepsen, Knossos, elle-cli, Maelstrom) -> the name here
 OTHERS = {
@@ -30,8 +32,6 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
     A name given to the wrong flag is accepted, because elle-cli and Knossos also use the term "model" for checkers
     and workloads.
     """
-    from checkers.txn.isolation import ALIASES, FORBIDDEN  # noqa: PLC0415
-
     for flag, name in (("--model", model), ("--workload", workload)):
         if name in INSTEAD:
             raise UsageError(f"check: {flag}: {name!r} is not supported; {INSTEAD[name]}")
@@ -41,8 +41,6 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
     is_model = name in MODELS or name in FORBIDDEN or name in ALIASES
     if model is not None and is_model:
         return model, None
-    from workloads import registry as workloads  # noqa: PLC0415
-
     name = OTHERS.get(name, name)
     is_checker = name not in workloads.names() and (registry.is_built_in(name) or name in registry.names())
     if is_checker and registry.describe(name).topic is Topic.RUN:
@@ -62,8 +60,6 @@ def checker_of_model(name: str, write: str) -> str:
 
     For isolation levels, the choice depends on ``write``, the history's write micro-operation: ``w`` or ``append``.
     """
-    from checkers.txn.isolation import ALIASES, FORBIDDEN  # noqa: PLC0415
-
     if user_file.is_in_file(name):
         return "linearizability"
     if name.lower().startswith("lineari"):

@@ -10,6 +10,7 @@ from harness.checking.histories import FORMATS
 from harness.checking.request import Found, Request
 from harness.errors import UsageError, nearest
 from splitbrain_io.errors import check_output
+lazy from harness.checking.checker_choice import judge
 
 
 def checked(request: Request) -> Found:
@@ -31,8 +32,6 @@ def checked(request: Request) -> Found:
         )
     if request.report is not None:
         check_report_path(request.report)
-    from harness.checking.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
-
     return judge(request._replace(model=model, workload=workload))
 
 

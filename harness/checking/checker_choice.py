@@ -33,6 +33,11 @@ from harness.checking.histories import opened
 from harness.checking.request import Found, Request
 from harness.errors import UsageError, as_usage_error, refused_file
 from splitbrain_io.errors import check_output
+lazy from harness.report import history_report
+lazy from harness.storage.trace_file import load_trace
+lazy from workloads import registry as workloads
+lazy from workloads import user_file
+lazy from workloads.registry import WORKLOADS
 
 HISTORY_FILE = "history.jsonl"
 TRACE_FILE = "trace.jsonl"
@@ -223,8 +228,6 @@ def _sees(request: Request) -> dict[str, Callable[[Op], bool]]:
     folder = _folder(request.history)
     workload = run_folder.workload_of(folder) if run_folder.is_run(folder) else None
     if request.workload is not None and not (workload and workload.sees):
-        from workloads.registry import WORKLOADS  # noqa: PLC0415 (imported lazily)
-
         workload = WORKLOADS.get(request.workload)
     return workload.sees if workload is not None else {}
 
@@ -258,8 +261,6 @@ class _Trace:
         self._path = path
 
     def __iter__(self) -> Iterator[TraceEvent]:
-        from harness.storage.trace_file import load_trace  # noqa: PLC0415 (it imports the nodes)
-
         return iter(load_trace(self._path))
 
 
@@ -267,8 +268,6 @@ def write_page(
     path: Path, ops: History, results: list[Result], *, history: Path, command: str, trace: Path | None
 ) -> None:
     """Write the HTML report of a history. Raises UsageError if the file cannot be written."""
-    from harness.report import history_report  # noqa: PLC0415 (slow to import)
-
     try:
         history_report(path, ops, results, name=str(history), command=command, trace=trace)
     except OSError as e:
@@ -314,9 +313,6 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     ``traced`` says whether a trace is available. The ``convergence`` checker applies only if the history marks its
     final reads. If ``workload`` is itself a checker name, return just that name.
     """
-    from workloads import registry as workloads  # noqa: PLC0415
-    from workloads import user_file  # noqa: PLC0415
-
     with as_usage_error(ValueError, "check: --workload: "):
         if user_file.judges_only(workload):
             return (workload,)

@@ -6,15 +6,13 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from checkers import formats
 from checkers.history import MalformedHistoryError
 from harness.errors import UsageError, refused_file
 from harness.storage.store import followed
-
-if TYPE_CHECKING:
-    from checkers.columns import History
+lazy from checkers.columns import History
+lazy from checkers.formats import jsonl
 
 HISTORY, COLUMNS = "history.jsonl", "history.npz"
 FORMATS = (formats.AUTO, *formats.NAMES)
@@ -57,8 +55,6 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
 
 
 def _own(path: Path) -> History:
-    from checkers.formats import jsonl  # noqa: PLC0415 (not every command needs arrays)
-
     return jsonl.read(path)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -12,10 +12,13 @@ from checkers.history import Op
 from checkers.result import Result
 from harness.errors import UsageError
 from harness.storage.store import NEEDS_FILE, RUN_FILE
-
-if TYPE_CHECKING:
-    from harness.planning.spec import RunSpec
-    from workloads.port import Workload
+lazy from harness.planning.spec import RunSpec
+lazy from harness.planning.subject import role_options
+lazy from harness.running.replay import load_spec, recorded_results
+lazy from harness.running.verdict.cut_off_runs import cut_off_options
+lazy from harness.storage.provenance import recorded_options, recorded_system
+lazy from workloads import registry as workloads
+lazy from workloads.port import Workload
 
 TIME_LIMITS = frozenset({"allowance_s", "catch_up_s", "failover_s", "patience_s", "settle_s"})
 """Checkers choose one limit from several of these options, so a recorded one could override the user's."""
@@ -27,9 +30,6 @@ def is_run(folder: Path) -> bool:
 
 def workload_of(folder: Path) -> Workload | None:
     """Return the workload of a run; None if it is not installed."""
-    from harness.running.replay import load_spec  # noqa: PLC0415 (imported lazily)
-    from workloads import registry as workloads  # noqa: PLC0415
-
     try:
         return workloads.get(load_spec(folder)[0].workload)
     except ValueError:
@@ -38,9 +38,6 @@ def workload_of(folder: Path) -> Workload | None:
 
 def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
     """Return the options that the run gave to its checkers, except those that would override ``given`` ones."""
-    from harness.running.replay import load_spec  # noqa: PLC0415
-    from harness.storage.provenance import recorded_options  # noqa: PLC0415
-
     spec, made_by = load_spec(folder)
     workload = workload_of(folder)
     derived = recorded_options(made_by, folder / RUN_FILE)
@@ -68,8 +65,6 @@ def _needs(path: Path) -> dict[str, Any]:
 
 def _recorded(folder: Path) -> list[Result] | None:
     """Return the results of a run, or None if it was interrupted before it was checked."""
-    from harness.running.replay import recorded_results  # noqa: PLC0415
-
     try:
         return recorded_results(folder)
     except UsageError:
@@ -78,8 +73,6 @@ def _recorded(folder: Path) -> list[Result] | None:
 
 def early_end_options(folder: Path, ops: Sequence[Op]) -> dict[str, Any]:
     """Return the checker options that a run needs if it was interrupted."""
-    from harness.running.verdict.cut_off_runs import cut_off_options  # noqa: PLC0415
-
     return cut_off_options(ops) if _recorded(folder) is None else {}
 
 
@@ -110,9 +103,6 @@ def other_failures(folder: Path, checked: Container[str]) -> list[str]:
 def _roles(spec: RunSpec, made_by: dict[str, Any]) -> dict[str, str]:
     """Return checker options giving the system's names for "leader" and "term". The default is Raft's terminology."""
     try:
-        from harness.planning.subject import role_options  # noqa: PLC0415
-        from harness.storage.provenance import recorded_system  # noqa: PLC0415
-
         return role_options(recorded_system({"system": spec.system, "bin": spec.bin}, made_by).roles)
     except ImportError:  # a plug-in whose driver is not installed
         return {}

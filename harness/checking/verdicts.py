@@ -9,6 +9,7 @@ from checkers import exemptions, labels, scope
 from checkers.formatting import listing
 from checkers.result import Result, Verdict
 from splitbrain_io.console import say
+lazy from harness.diagnosis.severity import signatures
 
 EXPLANATIONS_MAX = 5
 SIGNS_MAX = 3
@@ -59,8 +60,6 @@ def result_lines(
 
 
 def _signs(results: Sequence[Result]) -> list[str]:
-    from harness.diagnosis.severity import signatures  # noqa: PLC0415 (only failures need it)
-
     return signatures(results)
 
 

@@ -21,16 +21,17 @@ from collections.abc import Sequence
 from importlib import import_module
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
 from harness.old_imports import attributes_of
 from harness.storage.ownership import return_at_exit
 from harness.storage.store import create_root, default_root, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
-
-if TYPE_CHECKING:
-    from harness.cli.result_files import ResultFiles
+lazy from harness.cli import check, check_request
+lazy from harness.cli.app import invoke
+lazy from harness.cli.result_files import ResultFiles
+lazy from harness.cli.signals import interrupt_on_termination
+lazy from harness.planning.cache import cache_directory
 
 GROUPS = {
     "Test a system": {
@@ -99,8 +100,6 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
         if files:
             files.start()
         if owns_process and argv[0] not in ("check", "fleet"):  # one leaves nothing, the other has handlers
-            from harness.cli.signals import interrupt_on_termination  # noqa: PLC0415 (a check starts sooner)
-
             interrupt_on_termination()
         if owns_process and argv[0] != "check":  # a check imports only what its history needs
             _import_for_good(argv[0])
@@ -131,8 +130,6 @@ def _run(argv: list[str], *, owns_process: bool) -> int:
 def _result_files(argv: Sequence[str]) -> ResultFiles | None:
     if argv[0] not in ("run", "gate"):
         return None
-    from harness.cli.result_files import ResultFiles  # noqa: PLC0415 (other commands start sooner)
-
     return ResultFiles.named_in(argv)
 
 
@@ -150,8 +147,6 @@ def _import_for_good(command: str) -> None:
 
 def _return_cache() -> None:
     """Under ``sudo -E`` the cache is in a directory of the caller, who must still be able to use it afterwards."""
-    from harness.planning.cache import cache_directory  # noqa: PLC0415 (slow to import)
-
     cache = cache_directory()
     top = next(path for path in (cache, *cache.parents) if os.path.exists(path.parent))  # noqa: PTH110 (never raises)
     if str(top.parent.stat().st_uid) == os.environ["SUDO_UID"]:
@@ -159,13 +154,8 @@ def _return_cache() -> None:
 
 
 def _invoke(argv: list[str]) -> int:
-    if argv[0] == "check":
-        from harness.cli import check, check_request  # noqa: PLC0415
-
-        if request := check_request.parse(argv[1:]):
-            return check.run(request)
-    from harness.cli.app import invoke  # noqa: PLC0415 (typer takes longer to start than most checks take)
-
+    if argv[0] == "check" and (request := check_request.parse(argv[1:])):
+        return check.run(request)
     return invoke(argv)
 
 

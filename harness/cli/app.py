@@ -13,6 +13,7 @@ from typer.core import TyperGroup
 from harness.cli import COMMANDS, GROUPS, maelstrom_flags
 from harness.errors import INTERRUPTED, UsageError, one_line
 from splitbrain_io.console import say
+lazy from harness.storage.provenance import made_by
 
 HELP = ("-h", "--help")
 
@@ -99,8 +100,6 @@ def _list_help_in_full(app: typer.Typer) -> None:
 
 def _say_version(asked: bool) -> None:
     if asked:
-        from harness.storage.provenance import made_by  # noqa: PLC0415 (it reads all sources)
-
         say(" ".join(f"{what} {which}" for what, which in made_by().items()))
         raise typer.Exit
 

@@ -14,6 +14,7 @@ from fleet.cli import commands
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
 from harness.storage.store import create_root, write_atomic
+lazy from harness.cli.run import run
 
 
 def register(app: typer.Typer) -> None:
@@ -62,8 +63,6 @@ def advise(
     say(f"start it: {answer.start}")
     if not prove:
         return 0
-    from harness.cli.run import run  # noqa: PLC0415 (imports every system)
-
     content = campaign(answer)
     path = open_store(store).root / f"{content['name']}.yaml"
     create_root(path.parent)

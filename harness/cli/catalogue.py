@@ -15,6 +15,14 @@ from checkers.txn.isolation import FORBIDDEN
 from harness.cli.common import say
 from harness.errors import FAILED, UsageError, as_usage_error, nearest, refused_file
 from harness.storage.store import write_atomic
+lazy from checkers import registry as checkers
+lazy from checkers.selftest import run as run_selftest
+lazy from harness.campaigns.defining.campaign import ready
+lazy from harness.cli import reference
+lazy from harness.planning.system_registry import adapters
+lazy from nemeses import registry as nemeses
+lazy from nodes.systems import BROKEN, SYSTEMS
+lazy from workloads import registry as workloads
 
 Rows = list[tuple[str, ...]]
 
@@ -24,9 +32,6 @@ def register(app: typer.Typer) -> None:
 
 
 def _systems() -> Rows:
-    from harness.planning.system_registry import adapters  # noqa: PLC0415
-    from nodes.systems import BROKEN, SYSTEMS  # noqa: PLC0415 (imported lazily)
-
     served = {name: system.requests for name, system in SYSTEMS.items()}
     served |= {name: adapter.requests for name, adapter in adapters().items()}
     described = {name: ", ".join(sorted(requests)) for name, requests in served.items()}
@@ -34,25 +39,19 @@ def _systems() -> Rows:
 
 
 def _workloads() -> Rows:
-    from workloads import registry  # noqa: PLC0415
-
     rows: Rows = []
-    for workload in map(registry.get, registry.names()):
+    for workload in map(workloads.get, workloads.names()):
         rows.append((workload.name, f"checked by {', '.join(workload.checkers)}"))
         rows += [("", f"  {o.name}: {o.doc} ({o.described_default})") for o in workload.options]
     return rows
 
 
 def _nemeses() -> Rows:
-    from nemeses import registry  # noqa: PLC0415
-
-    return [(name, ", ".join(shape.name for shape in registry.get(name).shapes)) for name in registry.names()]
+    return [(name, ", ".join(shape.name for shape in nemeses.get(name).shapes)) for name in nemeses.names()]
 
 
 def _checkers() -> Rows:
-    from checkers import registry  # noqa: PLC0415
-
-    return [(name,) for name in registry.names()]
+    return [(name,) for name in checkers.names()]
 
 
 def _models() -> Rows:
@@ -61,8 +60,6 @@ def _models() -> Rows:
 
 
 def _bugs() -> Rows:
-    from nodes.systems import SYSTEMS  # noqa: PLC0415
-
     return [
         (
             system,
@@ -85,8 +82,6 @@ def _bugs_of(system: str) -> Rows:
 
 def _campaigns() -> Rows:
     """List each campaign with the first sentence of the comment at the top of its file."""
-    from harness.campaigns.defining.campaign import ready  # noqa: PLC0415
-
     rows: Rows = []
     for name, path in ready().items():
         lines = takewhile(lambda line: line.startswith("#"), path.read_text(encoding="utf-8").splitlines())
@@ -141,8 +136,6 @@ def catalogue(
 
 
 def _explain(what: str, name: str | None, into: Path | None, *, markdown: bool, full: bool) -> int:
-    from harness.cli import reference  # noqa: PLC0415
-
     if what not in reference.CATEGORIES:
         raise UsageError(
             f"list: NAME and --markdown apply only to {', '.join(reference.CATEGORIES)}, not to {what}"
@@ -171,11 +164,9 @@ def columns(rows: Sequence[Sequence[str]]) -> list[str]:
 
 def _selftest(what: str) -> int:
     """Test every checker on its example histories. Return 255 if any gives a wrong verdict or has no examples."""
-    from checkers import registry, selftest  # noqa: PLC0415
-
     if what != "checkers":
         raise UsageError(f"list: --selftest applies only to checkers, not to {what}")
-    outcomes = [outcome for name in registry.names() for outcome in selftest.run(name)]
+    outcomes = [outcome for name in checkers.names() for outcome in run_selftest(name)]
     for line in columns([(o.checker, o.case, o.problem or "ok") for o in outcomes]):
         say(line)
     wrong = sum(1 for o in outcomes if o.problem)

@@ -21,6 +21,7 @@ from harness.old_imports import attributes_of
 from splitbrain_io.console import say
 from splitbrain_io.english import count
 from splitbrain_io.printable import printable
+lazy from harness.diagnosis.console import history_headline
 
 __getattr__ = attributes_of(__name__)
 
@@ -50,8 +51,6 @@ def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> No
         )
     verdict, first = merge(found.results), []
     if verdict == "invalid" and found.history is not None:
-        from harness.diagnosis.console import history_headline  # noqa: PLC0415 (only failures need it)
-
         first = history_headline(found.history, found.results, found.trace)
     say_results(verdict, found.results, first, verbose=verbose, is_run=False)
     if report is not None:

@@ -6,9 +6,10 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+lazy from rich.live import Live
 
 from harness.cli import cluster_faults
 from harness.cli.cluster_lookup import EnvOption, NameOption, legacy_cluster, located, supervised
@@ -18,9 +19,15 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, console, say, say_err
 from harness.errors import UsageError, nearest
 from harness.storage.store import slug
 from splitbrain_io.platforms import require_linux
-
-if TYPE_CHECKING:
-    from harness.live.playground.messages import Answer, Kind
+lazy from harness.live.containers import engine
+lazy from harness.live.containers.image import BASE, NAME, ensure
+lazy from harness.live.faults import lazyfs
+lazy from harness.live.hosts.environment import sweep_hosts
+lazy from harness.live.leftovers import sweep_files
+lazy from harness.live.node_logs import log_lines
+lazy from harness.live.playground.messages import Answer, Kind
+lazy from harness.live.playground.supervised import refreshed
+lazy from harness.live.playground.supervisor import LOG
 
 
 def register(app: typer.Typer) -> None:
@@ -127,8 +134,6 @@ def watch(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Show the cluster's status as a live table. If output is not a terminal, print a new table at each refresh."""
-    from harness.live.playground.supervised import refreshed  # noqa: PLC0415
-
     with _observed(name, env, store) as look, suppress(KeyboardInterrupt):
         found = look()
         if not sys.stdout.isatty():
@@ -137,8 +142,6 @@ def watch(
                 say()
                 show(later)
             return 0
-        from rich.live import Live  # noqa: PLC0415
-
         with Live(table(found), console=console(), auto_refresh=False) as live:
             for later in refreshed(look, seconds):
                 live.update(table(later), refresh=True)
@@ -154,9 +157,6 @@ def logs(
     name: NameOption = "play",
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    from harness.live.node_logs import log_lines  # noqa: PLC0415
-    from harness.live.playground.supervisor import LOG  # noqa: PLC0415
-
     cluster = supervised(name, store)
     cluster.update_logs()
     folder = cluster.folder
@@ -194,9 +194,6 @@ def image(
     base_image: BaseImageOption = None,
 ) -> int:
     """Build the node container image, tag it with a content digest and ``latest``, and print the digest tag."""
-    from harness.live.containers import engine  # noqa: PLC0415
-    from harness.live.containers.image import BASE, NAME, ensure  # noqa: PLC0415
-
     with closing(engine.Engine()) as host, engine.reported():
         tag = ensure(host.client, base_image or BASE)
         host.client.images.get(tag).tag(NAME, "latest")
@@ -213,10 +210,6 @@ def sweep(
         typer.Option("--force", help="With --hosts: clean up after all runs, even those still in progress."),
     ] = False,
 ) -> int:
-    from harness.live.containers import engine  # noqa: PLC0415
-    from harness.live.faults import lazyfs  # noqa: PLC0415
-    from harness.live.leftovers import sweep_files  # noqa: PLC0415
-
     if hosts is not None:
         return sweep_over_ssh(hosts, force=force)
     if force:
@@ -239,8 +232,6 @@ def sweep(
 
 def sweep_over_ssh(path: Path, *, force: bool) -> int:
     """Remove leftover runs from all hosts listed in ``path``, then raise UsageError if any host failed."""
-    from harness.live.hosts.environment import sweep_hosts  # noqa: PLC0415
-
     runs, troubles = sweep_hosts(path, force=force)
     say(f"removed: {runs} {'run' if runs == 1 else 'runs'} from hosts")
     if troubles:

@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from harness.errors import UsageError, nearest
 from harness.planning.traits import TRAITS, traits_of
 from harness.storage.store import slug
-
-if TYPE_CHECKING:
-    from harness.live.containers.engine import Engine
-    from harness.live.playground.legacy import LegacyContainers, LegacyProcesses
-    from harness.live.playground.supervised import Supervised
+lazy from harness.live.containers.engine import Engine
+lazy from harness.live.playground import legacy
+lazy from harness.live.playground.legacy import LegacyContainers, LegacyProcesses
+lazy from harness.live.playground.supervised import Supervised, in_containers
 
 NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
 EnvOption = Annotated[
@@ -35,15 +34,11 @@ def check_env(env: str) -> None:
 
 def supervised(name: str, store: Path) -> Supervised:
     """Return the cluster of this name in the store. It need not exist."""
-    from harness.live.playground.supervised import Supervised  # noqa: PLC0415 (imports every system)
-
     return Supervised(store / "clusters" / slug(name))
 
 
 def located(name: str, env: str, store: Path) -> Supervised:
     """Like ``supervised``, but a reference cluster in containers is also found from outside its store."""
-    from harness.live.playground.supervised import in_containers  # noqa: PLC0415 (as above)
-
     check_env(env)
     cluster = supervised(name, store)
     if cluster.folder.exists() or not traits_of(env).has_containers:
@@ -55,8 +50,6 @@ def located(name: str, env: str, store: Path) -> Supervised:
 @contextmanager
 def legacy_cluster(name: str, env: str, store: Path) -> Iterator[LegacyProcesses | LegacyContainers]:
     """Yield the cluster of this name that an earlier release started. It has no nodes if there is none."""
-    from harness.live.playground import legacy  # noqa: PLC0415 (loads the engine's client)
-
     folder = store.absolute() / "clusters" / slug(name)
     if not traits_of(env).has_containers:
         yield legacy.LegacyProcesses(folder)
@@ -66,8 +59,6 @@ def legacy_cluster(name: str, env: str, store: Path) -> Iterator[LegacyProcesses
 
 
 def _engine() -> closing[Engine]:
-    from harness.live.containers.engine import Engine  # noqa: PLC0415 (loads the engine's client)
-
     try:
         return closing(Engine())
     except UsageError as e:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from rich.console import Group
+lazy from rich.table import Table
+lazy from rich.text import Text
 
 from harness.cli.catalogue import columns
 from harness.cli.common import console, say
 from splitbrain_io.printable import printable
-
-if TYPE_CHECKING:
-    from rich.console import Group
-
-    from harness.live.playground.messages import Node
+lazy from harness.live.playground.messages import Node
 
 
 class Row(NamedTuple):
@@ -57,10 +57,6 @@ def show(status: Status) -> None:
 
 
 def table(status: Status) -> Group:
-    from rich.console import Group  # noqa: PLC0415
-    from rich.table import Table  # noqa: PLC0415
-    from rich.text import Text  # noqa: PLC0415
-
     made = Table(*status.heads)
     for row in status.rows:
         made.add_row(*row.cells, style="red" if not row.is_well else "bold green" if row.leads else "")

@@ -7,10 +7,16 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+lazy import msgspec
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from splitbrain_io.errors import check_output
 from splitbrain_io.printable import printable
+lazy from harness.comparing import sentences
+lazy from harness.comparing.comparison import compare as compared
+lazy from harness.comparing.html_report import comparison_report
+lazy from harness.comparing.metrics import OF_CAMPAIGNS, parse_tolerances
+lazy from harness.comparing.sides import side
 
 COLOURS = {"worse": "red", "better": "green", "unsure": "yellow", "same": ""}
 
@@ -50,14 +56,6 @@ def compare(
     """Compare two campaigns and print the result. Returns 1 if the second campaign is worse, 0 if not, and 2 if there
     are too few runs to tell.
     """
-    import msgspec  # noqa: PLC0415 (imported lazily)
-
-    from harness.comparing import sentences  # noqa: PLC0415
-    from harness.comparing.comparison import compare as compared  # noqa: PLC0415
-    from harness.comparing.html_report import comparison_report  # noqa: PLC0415
-    from harness.comparing.metrics import OF_CAMPAIGNS, parse_tolerances  # noqa: PLC0415
-    from harness.comparing.sides import side  # noqa: PLC0415
-
     percents = parse_tolerances(tolerance or (), OF_CAMPAIGNS)
     if report is not None:
         check_output(report, "--report", (first, second))

@@ -8,6 +8,7 @@ import typer
 
 from harness.campaigns.defining.campaign import CLUSTERS_MAX
 from harness.campaigns.executing.jobs import WorkerPool
+lazy from harness.campaigns.dask.cluster import DaskCluster
 
 DaskOption = Annotated[
     str | None,
@@ -40,6 +41,4 @@ def place_of(scheduler: str | None, jobs: int | None) -> WorkerPool | None:
     """Connect to the Dask scheduler, or return None if none was given. Raises UsageError if it cannot be used."""
     if scheduler is None:
         return None
-    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415 (optional dependency)
-
     return DaskCluster(scheduler, jobs)

@@ -10,6 +10,8 @@ import typer
 from harness.cli.common import DEFAULT_STORE, StoreOption, say
 from harness.cli.latest import file_or_latest
 from harness.errors import INVALID, OK, UsageError, one_line, refused_file
+lazy from checkers.byzantine import evidence
+lazy from checkers.byzantine.signatures import NoCryptographyError
 
 BYTES_MAX = 10_000_000
 """The maximum number of bytes read from an evidence file. Real ones have a few hundred bytes per member."""
@@ -33,9 +35,6 @@ def verify(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print each cluster member that the file proves to be Byzantine, or the reason why the proof fails."""
-    from checkers.byzantine import evidence  # noqa: PLC0415
-    from checkers.byzantine.signatures import NoCryptographyError  # noqa: PLC0415
-
     file = file_or_latest(file, "evidence.json", store)
     try:
         with file.open("rb") as opened:

@@ -6,7 +6,7 @@ import sys
 from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -19,9 +19,14 @@ from harness.storage.store import Store, require_store, write_atomic
 from splitbrain_io.errors import check_output
 from splitbrain_io.git_ignore import keep_out_of_git
 from splitbrain_io.printable import printable
-
-if TYPE_CHECKING:
-    from checkers.columns import History
+lazy from checkers.columns import History
+lazy from harness.cli.replay import run_folder
+lazy from harness.report import issue
+lazy from harness.running.replay import in_original_directory, load_spec
+lazy from harness.storage.archive import ARCHIVE, MARKDOWN, Archive, is_as_exported
+lazy from harness.storage.artifact import Artifact
+lazy from harness.storage.publishing import Publisher, fingerprints_of
+lazy from harness.storage.redaction import Redactor
 
 FORMATS = ("edn", "elle-json", "porcupine", "jsonl", "columns")
 
@@ -129,9 +134,6 @@ def _export_history(history: Path, from_: str, to: str, output: Path | None) -> 
 
 def _without_secrets(history: History, run: Path) -> History:
     """Give each secret in a history a placeholder of its own, so that checkers can still tell values apart."""
-    from harness.storage.publishing import Publisher, fingerprints_of  # noqa: PLC0415 (slow to import)
-    from harness.storage.redaction import Redactor  # noqa: PLC0415
-
     formats.write(history, written := BytesIO(), "jsonl")
     text = written.getvalue().decode()
     publisher = Publisher(Redactor([], is_reversible=True), fingerprints_of(run))
@@ -147,8 +149,6 @@ def _without_secrets(history: History, run: Path) -> History:
 
 
 def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
-    from harness.storage.artifact import Artifact  # noqa: PLC0415 (only --artifact needs it)
-
     try:
         artifact = Artifact(store.root, others)
         artifact.write(output)
@@ -165,11 +165,6 @@ def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
 
 def _export_issue(run: str, store: Store, output: Path | None) -> int:
     """Write the Markdown and the archive for a failed run, or for its minimized version if it has one."""
-    from harness.cli.replay import run_folder  # noqa: PLC0415 (only --issue needs them)
-    from harness.report import issue  # noqa: PLC0415
-    from harness.running.replay import in_original_directory, load_spec  # noqa: PLC0415
-    from harness.storage.archive import ARCHIVE, MARKDOWN, Archive, is_as_exported  # noqa: PLC0415
-
     folder = run_folder(store.find(run), store)
     output = output or folder / "issue"
     if (output / MARKDOWN).exists() and not is_as_exported(output):

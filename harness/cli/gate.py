@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
 from traceback import extract_tb
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 from msgspec.structs import replace
@@ -40,14 +40,28 @@ from splitbrain_io.console import detail, is_verbose
 from splitbrain_io.printable import printable
 from splitbrain_io.progress import status_line
 from splitbrain_loader.names import ROOT
-
-if TYPE_CHECKING:
-    from harness.gating.results.decision import Decision
-    from harness.gating.results.minimum_work import MinimumWork
-    from harness.gating.scope import GateScope
-    from harness.gating.versions.dask_versions import Remote
-    from harness.planning.spec import RunSpec
-
+lazy from harness.campaigns.dask.cluster import DaskCluster
+lazy from harness.campaigns.output.html_report import campaign_report
+lazy from harness.campaigns.output.markdown_summary import escaped
+lazy from harness.comparing.metrics import parse_tolerances
+lazy from harness.gating.gate import ChangeGate
+lazy from harness.gating.output import reports, terminal
+lazy from harness.gating.real.versions.system_and_budget import Choices
+lazy from harness.gating.results import diff
+lazy from harness.gating.results.decision import SHORT_HASH_LENGTH, Decision
+lazy from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork
+lazy from harness.gating.scope import GateScope, scope_of
+lazy from harness.gating.versions.dask_versions import Remote
+lazy from harness.gating.versions.saving import saving_versions
+lazy from harness.hunting.orchestration import listed_names
+lazy from harness.planning import versions
+lazy from harness.planning.fields import HUNT, PYTHON, resolve, resolve_with_system
+lazy from harness.planning.options import warn_of_unused
+lazy from harness.planning.spec import RunSpec
+lazy from harness.planning.versions import commit_of, git
+lazy from harness.storage.provenance import inputs_of
+lazy from nodes.systems import SYSTEMS
+lazy from splitbrain_io.errors import check_output
 
 PROTOCOL_MINUTES = 3.0
 """This is the default of ``--minutes`` for a protocol."""
@@ -154,17 +168,6 @@ def gate(
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
-    # These imports come late, because they are slow, and fail if the change has broken a built-in protocol.
-    from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
-    from harness.gating.gate import ChangeGate  # noqa: PLC0415
-    from harness.gating.real.versions.system_and_budget import Choices  # noqa: PLC0415
-    from harness.gating.results import diff  # noqa: PLC0415
-    from harness.gating.results.decision import SHORT_HASH_LENGTH  # noqa: PLC0415
-    from harness.gating.scope import scope_of  # noqa: PLC0415
-    from harness.hunting.orchestration import listed_names  # noqa: PLC0415
-    from harness.storage.provenance import inputs_of  # noqa: PLC0415
-    from splitbrain_io.errors import check_output  # noqa: PLC0415
-
     # Check the arguments.
     tolerances = parse_tolerances(tolerance or [])
     fields = _run_fields(flags)
@@ -289,10 +292,6 @@ def _as_arguments(**values: object) -> list[Argument]:
 
 def _resolve_systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
     """Return a spec for ``--bin``, for each named system, or else for each built-in protocol. Raises UsageError."""
-    from harness.planning.fields import HUNT, PYTHON, resolve, resolve_with_system  # noqa: PLC0415
-    from harness.planning.options import warn_of_unused  # noqa: PLC0415
-    from nodes.systems import SYSTEMS  # noqa: PLC0415
-
     _check_system_flags(names, fields)
     if not Path.cwd().is_relative_to(ROOT):
         # The gate imports the user's files, and must leave no __pycache__ in their working tree.
@@ -336,8 +335,6 @@ def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
     ``is_named`` says that ``--system`` names the protocol. Raises UsageError if a named protocol is elsewhere.
     Outside Splitbrain's own repository, it is also an error to name no system.
     """
-    from harness.planning import versions  # noqa: PLC0415
-
     root = versions.repository_of(Path.cwd())
     if root != ROOT and not is_named:
         is_clone_of_splitbrain = (root / "harness" / "gating").is_dir()
@@ -366,9 +363,6 @@ def _dask_workers(
     scheduler: str | None, jobs: int | None, scope: GateScope, outputs: Sequence[Path]
 ) -> Remote | None:
     """Return the workers of the Dask scheduler at this address, or None without an address. Raises UsageError."""
-    from harness.campaigns.dask.cluster import DaskCluster  # noqa: PLC0415
-    from harness.gating.versions.dask_versions import Remote  # noqa: PLC0415
-
     if scheduler is None:
         return None
     if not scope.commit:
@@ -384,9 +378,6 @@ def _initial_decision(
     ref: str, scope: GateScope, outputs: Sequence[Path], repeat_arguments: list[Argument], *, is_strict: bool
 ) -> Decision:
     """Return a decision that so far says only what is compared, and how to repeat the gate."""
-    from harness.gating.results.decision import Decision  # noqa: PLC0415
-    from harness.planning.versions import commit_of  # noqa: PLC0415
-
     head = ""
     is_dirty = False
     if scope.commit:
@@ -405,8 +396,6 @@ def _initial_decision(
 
 def _has_uncommitted_changes(root: Path, outputs: Sequence[Path]) -> bool:
     """Return whether anything is uncommitted, apart from the gate's own ``outputs``."""
-    from harness.planning.versions import git  # noqa: PLC0415
-
     own_files = [path for path in outputs if path.is_file() and path.is_relative_to(root)]
     exclusions = [f":(exclude,literal){path}" for path in own_files]
     status = git(root, "--no-optional-locks", "status", "--porcelain", "--", ".", *exclusions)
@@ -429,8 +418,6 @@ def _announce(decision: Decision, scope: GateScope, seed: int) -> None:
 
 def _minimum_work_of_protocol(minutes: float, min_runs: int | None) -> MinimumWork:
     """Return how many runs a protocol needs to pass. With fewer ``minutes`` than usual, the default is waived."""
-    from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork  # noqa: PLC0415
-
     budget_s = 60 * minutes
     if min_runs is not None:
         return MinimumWork(runs=min_runs, budget_s=budget_s, requires_runs=True)
@@ -442,8 +429,6 @@ def _saving_for_replay(
     scope: GateScope, outputs: Sequence[Path], directory: Path
 ) -> AbstractContextManager[None]:
     """Return a context that saves both versions, if the base is a commit and any system will be run."""
-    from harness.gating.versions.saving import saving_versions  # noqa: PLC0415
-
     if not scope.commit or not scope.names:
         return nullcontext()
     return saving_versions(scope.change, scope.commit, scope.builds, outputs, directory)
@@ -452,9 +437,6 @@ def _saving_for_replay(
 @contextmanager
 def _reporting_if_interrupted(directory: Path, result_files: ResultFiles) -> Iterator[None]:
     """After Ctrl-C, write the report of each hunt so far. A failure in such a report may also occur in the base."""
-    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
-    from harness.campaigns.output.markdown_summary import escaped  # noqa: PLC0415
-
     try:
         yield
     except KeyboardInterrupt:
@@ -472,8 +454,6 @@ def _reporting_if_interrupted(directory: Path, result_files: ResultFiles) -> Ite
 
 def _write_reports(decision: Decision, directory: Path, junit: Path | None, summary: Path | None) -> Path:
     """Write the gate's files, and those that ``--junit`` and ``--summary`` name. Return the HTML report's path."""
-    from harness.gating.output import reports  # noqa: PLC0415
-
     report = reports.write(decision, directory)
     if junit is not None:
         write_atomic(junit, reports.junit(decision))
@@ -484,8 +464,6 @@ def _write_reports(decision: Decision, directory: Path, junit: Path | None, summ
 
 def _print_decision(decision: Decision, report: Path) -> None:
     """Print the summary. It follows the full sections with ``--verbose``, and annotations in GitHub Actions."""
-    from harness.gating.output import reports, terminal  # noqa: PLC0415
-
     for section in decision.sections:
         for text in reports.console_lines(section):
             detail(text)

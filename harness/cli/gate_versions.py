@@ -11,6 +11,7 @@ from harness.storage.gate_origin import change_of
 from harness.storage.gate_sources import SOURCES_FILE
 from harness.storage.supplied_secrets import filled, read_redacted, require_variables, secrets_of_nodes
 from splitbrain_io.console import say
+lazy from harness.gating.versions.restoring import restored
 
 
 @contextmanager
@@ -22,8 +23,6 @@ def with_gate_versions(run: Path, note: Callable[[str], None] = say) -> Iterator
     with ExitStack() as stack:
         found = change_of(run)
         if found is not None and (found[0] / SOURCES_FILE).is_file():
-            from harness.gating.versions.restoring import restored  # noqa: PLC0415 (slow to import)
-
             stack.enter_context(restored(run, found[0], note))
         if read_redacted(run) is not None:
             require_variables(run)

@@ -15,6 +15,8 @@ from harness.running.replay import Replayed, recorded_plan
 from harness.storage import guest_file
 from splitbrain_io.console import say_error
 from splitbrain_io.english import listing
+lazy from harness.vm.branching import find_turning_point
+lazy from harness.vm.rewinding import run_at
 
 INPUTS_MAX = 5
 UNITS_NS = {"ms": SECOND // 1000, "s": SECOND, None: SECOND}
@@ -59,7 +61,6 @@ def _rewind(folder: Path, until: str, command: str | None) -> int:
             f"replay: --until: expected a time of the history, such as 12.5s or 800ms, got {until!r}"
         )
     planned = recorded_plan(folder)
-    from harness.vm.rewinding import run_at  # noqa: PLC0415 (it needs Linux)
 
     def warn(changed: Sequence[str]) -> None:
         say_error(f"this may not be the recorded run, because inputs differ: {listing(changed, INPUTS_MAX)}")
@@ -77,8 +78,6 @@ def _branch(folder: Path) -> int:
 
 def say_turning_point(folder: Path, until: float) -> None:
     """Branch a failed run until a monotonic time at most, print the result, and add it to the run's report."""
-    from harness.vm.branching import find_turning_point  # noqa: PLC0415 (it needs Linux)
-
     with status_line("trying other timings"):
         branchings = find_turning_point(folder, until)
     say(guest_file.turning_point(branchings))

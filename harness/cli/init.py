@@ -14,6 +14,7 @@ from harness.cli.init_templates import FILES, INSTALLED, OWN_PROTOCOL, OWN_WORKL
 from harness.cli.init_workflows import with_workflows_at_root
 from harness.cli.installed import origin, wheel_command
 from harness.errors import UsageError, refused_file
+lazy from harness.cli import init_compose
 
 
 def register(app: typer.Typer) -> None:
@@ -76,8 +77,6 @@ def _starter(
     folder: Path, inside: str, *, workload: bool, protocol: bool, example: bool
 ) -> tuple[dict[str, str], list[str]]:
     """Return the files of a new project, and what to do next. ``inside`` changes to its directory."""
-    from harness.cli import init_compose  # noqa: PLC0415 (slow to import)
-
     if workload:
         once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
         return OWN_WORKLOAD, [f"next: {inside}splitbrain {once}"]

@@ -8,6 +8,9 @@ from typing import NamedTuple
 from harness.cli.init_templates import INSTALLED, publishing
 from harness.errors import UsageError
 from harness.planning.traits import traits_of
+lazy from harness.planning.spec import RunSpec
+lazy from harness.planning.system_registry import under_test
+lazy from harness.systems.compose.project import is_compose
 
 FILE = ".github/workflows/splitbrain-gate.yaml"
 WORKFLOW = """\
@@ -117,10 +120,6 @@ def of_existing(
     system: str | None, program: str | None, checks: str | None, build: str | None, env: str | None = None
 ) -> dict[str, str]:
     """Return the workflow for a system or a ``--bin`` program that the user has. Raises UsageError."""
-    from harness.planning.spec import RunSpec  # noqa: PLC0415 (slow to import)
-    from harness.planning.system_registry import under_test  # noqa: PLC0415
-    from harness.systems.compose.project import is_compose  # noqa: PLC0415
-
     if bool(system) == bool(program):
         raise UsageError("init: expected either --system or --bin")
     kind = PROCESSES

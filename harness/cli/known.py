@@ -9,6 +9,8 @@ import typer
 
 from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
+lazy from harness.campaigns.failures.known_failures import drop as forget
+lazy from harness.campaigns.failures.known_failures import failures
 
 
 def register(app: typer.Typer) -> None:
@@ -22,9 +24,6 @@ def known(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """List the failures saved by earlier campaigns, with the dates when each appeared and stopped reproducing."""
-    from harness.campaigns.failures.known_failures import drop as forget  # noqa: PLC0415 (imported lazily)
-    from harness.campaigns.failures.known_failures import failures  # noqa: PLC0415
-
     where = open_store(store)
     if drop is not None:
         forget(where, drop)

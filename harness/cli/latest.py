@@ -9,6 +9,7 @@ from pathlib import Path
 from harness.errors import UsageError
 from harness.storage.run_ids import ID
 from harness.storage.store import DROPPED, Store, default_root
+lazy from harness.cli.replay import run_folder
 
 
 def latest_run(given: Path, needed: str, store: Path | None) -> Path | None:
@@ -19,8 +20,6 @@ def latest_run(given: Path, needed: str, store: Path | None) -> Path | None:
     name = str(given)
     if not (name == "latest" or ID.fullmatch(name)) or given.exists():
         return None
-    from harness.cli.replay import run_folder  # noqa: PLC0415 (`check FILE` must start quickly)
-
     where = Store(store or default_root())
     with redirect_stdout(sys.stderr):  # standard output may be JSON or a history
         directory = run_folder(where.find(name), where)

@@ -12,6 +12,12 @@ import typer
 
 from harness.cli.common import AllRunsOption, JobsOption, say
 from harness.errors import VERDICT_CODES, UsageError
+lazy from harness.gating.simulated.mutation import survey
+lazy from harness.gating.simulated.mutation.advice import advice
+lazy from harness.gating.simulated.mutation.outcomes import MutantState, tally
+lazy from harness.planning.fields import PYTHON, resolve_with_system
+lazy from harness.planning.flags import parse_pairs
+lazy from harness.planning.options import warn_of_unused
 
 
 def register(app: typer.Typer) -> None:
@@ -51,13 +57,6 @@ def mutate(
     jobs: JobsOption = None,
 ) -> int:
     """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
-    from harness.gating.simulated.mutation import survey  # noqa: PLC0415
-    from harness.gating.simulated.mutation.advice import advice  # noqa: PLC0415
-    from harness.gating.simulated.mutation.outcomes import MutantState, tally  # noqa: PLC0415
-    from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
-    from harness.planning.flags import parse_pairs  # noqa: PLC0415
-    from harness.planning.options import warn_of_unused  # noqa: PLC0415
-
     if not math.isfinite(cpu_seconds):
         raise UsageError(f"mutate: --cpu-seconds: expected a finite number, got {cpu_seconds}")
     options = parse_pairs(option or [], "mutate: --option")

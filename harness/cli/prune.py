@@ -15,6 +15,8 @@ from harness.errors import OK, USAGE, UsageError
 from harness.storage.store import require_store, utc_now
 from splitbrain_io.english import count
 from splitbrain_io.printable import printable
+lazy from harness.campaigns import pruning
+lazy from harness.campaigns.output.html_report import campaign_report
 
 DAY_S, MB = 86_400, 1 << 20
 
@@ -37,8 +39,6 @@ def prune(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Delete valid runs by age or size. Return 254 if one could not be deleted."""
-    from harness.campaigns import pruning  # noqa: PLC0415 (slow to import)
-
     if days is None and max_mb is None:
         raise UsageError("prune: expected --days N, --max-mb N or both")
     root = open_store(store).root
@@ -66,9 +66,6 @@ def prune(
 
 def _delete(root: Path, runs: list[Path]) -> list[Path]:
     """Delete runs, and bring the links and the campaigns' reports up to date. Return the runs that are left."""
-    from harness.campaigns import pruning  # noqa: PLC0415
-    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415 (slow to import)
-
     campaigns, failed = set(), []
     for run in runs:
         try:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated
+lazy import pdb  # noqa: T100
 
 import typer
 
@@ -47,6 +48,7 @@ from harness.storage import run_reader
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.storage.run_ids import run_id
 from harness.storage.store import RUN_FILE, Store, short_path
+lazy from harness.shrinking.inspection import activities, debug_step, record_steps
 
 TIMES_MAX = 1000
 
@@ -200,10 +202,6 @@ def _say_which_code(version: str | None, changed: Sequence[str]) -> None:
 
 def _debug(folder: Path, stop_at: str, *, is_plain: bool) -> int:
     """Stop in pdb where a core begins to handle a step. Return the exit code of the recorded verdict."""
-    import pdb  # noqa: PLC0415, T100
-
-    from harness.shrinking.inspection import debug_step  # noqa: PLC0415 (imports the simulator)
-
     node, _, step = stop_at.rpartition(":")
     if not node or not step.isdecimal():
         raise UsageError(f"replay: --break: expected NODE:STEP, such as n1:120, got {stop_at!r}")
@@ -221,8 +219,6 @@ def _say_checkers(results: Sequence[Result], *, verbose: bool) -> None:
 
 def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, verbose: bool) -> int:
     """Print the messages of a run, and return the exit code of its recorded verdict."""
-    from harness.shrinking.inspection import activities, record_steps  # noqa: PLC0415 (imports the simulator)
-
     if load_spec(folder)[0].simulated and not (folder / "history.jsonl").is_file():
         again(folder, store)  # restores what a campaign has dropped
     found, case = activities(folder), of_run(run_reader.read(folder))

@@ -11,6 +11,8 @@ from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
 from harness.storage.store import RUN_FILE, run_argument
+lazy from harness.campaigns.output.html_report import campaign_report
+lazy from harness.report import run_report
 
 
 def register(app: typer.Typer) -> None:
@@ -25,9 +27,6 @@ def report(
     open_report: OpenOption = False,
 ) -> int:
     """Regenerate the HTML report of a run or campaign, and print its path."""
-    from harness.campaigns.output.html_report import campaign_report  # noqa: PLC0415
-    from harness.report import run_report  # noqa: PLC0415
-
     found = open_store(store).find(folder)
     if not (found / RUN_FILE).is_file():
         page = campaign_report(found)

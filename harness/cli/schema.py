@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from harness.errors import UsageError, nearest
+lazy from harness.campaigns.defining.schema import campaign_schema, schedule_schema
 
 KINDS = ("campaign", "schedule")
 
@@ -29,8 +30,6 @@ def schema(
     ] = "campaign",
 ) -> int:
     """Print the schema of one kind of file."""
-    from harness.campaigns.defining.schema import campaign_schema, schedule_schema  # noqa: PLC0415 (slow to import)
-
     if kind not in KINDS:
         raise UsageError(f"schema: unknown kind of file {kind!r}{nearest(kind, KINDS)}")
     document = campaign_schema() if kind == "campaign" else schedule_schema()

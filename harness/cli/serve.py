@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
+lazy from harness.serving.server import Server
 
 
 def register(app: typer.Typer) -> None:
@@ -21,8 +22,6 @@ def serve(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Serve the store until ctrl-C."""
-    from harness.serving.server import Server  # noqa: PLC0415 (imported lazily)
-
     with Server(open_store(store).root, port) as server:
         say(f"{server.url} is serving {store}; press Ctrl-C to stop")
         try:

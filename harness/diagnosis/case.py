@@ -22,6 +22,7 @@ from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.phrases import mapping
 from nodes.description import LED, Roles
+lazy from nodes.systems import SYSTEMS
 
 
 class Case(msgspec.Struct, kw_only=True):
@@ -127,8 +128,6 @@ class Case(msgspec.Struct, kw_only=True):
 
 def of_run(run: Run) -> Case:
     """Return the case of a stored run, including the result of shrinking it."""
-    from nodes.systems import SYSTEMS  # noqa: PLC0415 (a lone history needs no protocol)
-
     shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
     system = recorded_system(run.spec, run.made_by)
     bug = system.bugs.get(str(run.spec.get("bug")))

@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 from typing import Any, BinaryIO
+lazy import resource
 
 import msgspec
 
@@ -63,8 +64,6 @@ def run(
 def _allow_open_files(count: int) -> None:
     """Raise the soft limit on open files if it is lower, but no further, because the nodes inherit it."""
     with suppress(ImportError, OSError, ValueError):  # Windows has no such limit, and macOS may refuse
-        import resource  # noqa: PLC0415
-
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         if 0 <= soft < count:
             resource.setrlimit(resource.RLIMIT_NOFILE, (count if hard < 0 else min(count, hard), hard))

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+lazy import fcntl
 
 from splitbrain_io.platforms import is_linux
 
@@ -41,8 +42,6 @@ def hold(entry: Path) -> ExitStack:
     """Keep an entry until the result is closed. Other paths are ignored."""
     holding = ExitStack()
     if is_linux() and entry.parent.name in KINDS and entry.is_relative_to(cache_directory()):
-        import fcntl  # noqa: PLC0415 (Windows lacks it)
-
         with suppress(OSError):  # nothing is removed from a cache that is read-only, or has no locks
             entry.parent.mkdir(parents=True, exist_ok=True)
             with _alone(entry.parent):
@@ -92,8 +91,6 @@ def _old_entries(kind: Path) -> list[Path]:
 
 def _require_unused(entry: Path) -> None:
     """Raise BlockingIOError if a process holds the entry."""
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     with suppress(FileNotFoundError), entry.with_suffix(USED).open("r+b") as used:
         fcntl.flock(used, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
@@ -101,8 +98,6 @@ def _require_unused(entry: Path) -> None:
 @contextmanager
 def _alone(kind: Path) -> Iterator[None]:
     """Keep other processes from beginning to use, and from removing, the entries of one kind."""
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     with kind.with_suffix(".lock").open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield

@@ -7,13 +7,13 @@ from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from jinja2 import Environment, FileSystemBytecodeCache, PackageLoader, StrictUndefined
+lazy from markupsafe import Markup
 
 from harness.diagnosis.prose import code_spans
 from harness.storage.store import write_atomic
-
-if TYPE_CHECKING:
-    from jinja2 import Environment
 
 BYTES_MAX = 5_000_000
 
@@ -28,8 +28,6 @@ def render(template: str, scripts: tuple[str, ...], sheets: tuple[str, ...] = ()
 
     Its CSP forbids other scripts and all connections.
     """
-    from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
-
     script = "\n".join(["(() => {", '"use strict";', *(_text(name) for name in scripts), "})();"])
     digest = base64.b64encode(sha256(script.encode()).digest()).decode()
     # Only the bundled CSS and JavaScript are exempt from HTML escaping.
@@ -47,9 +45,6 @@ def render(template: str, scripts: tuple[str, ...], sheets: tuple[str, ...] = ()
 
 @cache
 def _environment() -> Environment:
-    # Imported lazily: printing a summary to the terminal does not need Jinja.
-    from jinja2 import Environment, FileSystemBytecodeCache, PackageLoader, StrictUndefined  # noqa: PLC0415
-
     compiled = None  # compiling the templates takes longer than writing a report
     with suppress(OSError, RuntimeError):  # there is no private temporary directory
         compiled = FileSystemBytecodeCache(pattern="splitbrain-%s")
@@ -67,8 +62,6 @@ def _environment() -> Environment:
 
 def _with_code(text: str) -> str:
     """Escape a text, and mark its names in backticks as code."""
-    from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
-
     parts = (
         Markup("<code>{}</code>").format(part) if is_code else part for part, is_code in code_spans(text)
     )

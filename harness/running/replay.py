@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, chdir, contextmanager, nullcontext
 from itertools import zip_longest
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -27,9 +27,8 @@ from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, St
 from harness.storage.supplied_secrets import Redacted, read_redacted
 from harness.user_input import decode, load_yaml
 from nemeses.schedule import Schedule
-
-if TYPE_CHECKING:
-    from harness.planning.plan import Plan
+lazy from harness.planning.plan import Plan, make_plan
+lazy from harness.running import run as running
 
 SCHEDULE_FILE = "schedule.yaml"
 COMPARED = (SCHEDULE_FILE, *DROPPED)
@@ -150,8 +149,6 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
     new run. ``env`` overrides the environment in which the recorded faults are executed. In the guest, a
     ``timing`` other than 0 replaces the run's own.
     """
-    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
-
     spec, made_by = load_spec(folder)
     recorded_in = spec.env
     spec = msgspec.structs.replace(spec, env=env or recorded_in)
@@ -163,7 +160,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
     if real:
         live = store.new(spec.name, spec.seed, latest=False)
         with node_data.trimming_afterwards(store, live):
-            outcome = execute(planned, live)
+            outcome = running.execute(planned, live)
         result = Replayed(
             spec=spec,
             recorded=recorded,
@@ -178,7 +175,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
         return result
     with tempfile.TemporaryDirectory(prefix="splitbrain-replay-") as scratch:
         again = Path(scratch)
-        outcome = execute(planned, again, report=False)
+        outcome = running.execute(planned, again, report=False)
         result = Replayed(
             spec=spec,
             recorded=recorded,
@@ -207,8 +204,6 @@ def _compare_guests(folder: Path, again: Path, result: Replayed) -> None:
 
 def recorded_plan(folder: Path, env: EnvName | None = None) -> Plan:
     """Return the plan that repeats the run in ``folder``, in its own environment or in ``env``."""
-    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
-
     spec, made_by = load_spec(folder)
     again = msgspec.structs.replace(spec, env=env or spec.env)
     if again.traits.is_guest and (record := guest_file.read(folder)) is not None:

@@ -56,6 +56,7 @@ from harness.storage.trace_file import Elections, TraceFile
 from nemeses.schedule import Schedule
 from nemeses.types.disk import LOST
 from splitbrain_loader import UserFileError
+lazy from harness.report import run_report
 
 LATE_S = 1.0
 """The summary mentions a fault that began more than this many seconds later than planned."""
@@ -116,8 +117,6 @@ def execute(
     else:
         outcome = planned.environment.execute_elsewhere(planned, folder)
     if report:
-        from harness.report import run_report  # noqa: PLC0415 (runs without a report need not load it)
-
         run_report(folder)
     return outcome
 

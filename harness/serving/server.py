@@ -30,6 +30,9 @@ from harness.serving import files, pages
 from harness.serving.catalogue import Catalogue
 from harness.serving.search import Query, search
 from harness.storage.store import Store
+lazy from harness.comparing.comparison import compare
+lazy from harness.comparing.html_report import comparison_page
+lazy from harness.comparing.sides import side
 
 ADDRESS = "127.0.0.1"
 NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
@@ -221,10 +224,6 @@ class Handler(BaseHTTPRequestHandler):
             files.archive(self._root, folder, self.wfile)
 
     def _compare(self, values: dict[str, str]) -> None:
-        from harness.comparing.comparison import compare  # noqa: PLC0415 (it imports numpy)
-        from harness.comparing.html_report import comparison_page  # noqa: PLC0415
-        from harness.comparing.sides import side  # noqa: PLC0415
-
         names = [values.get(name, "").partition(":") for name in ("first", "second")]
         places = [files.inside(self._root, name) for name, _, _ in names]
         if None in places:

@@ -59,6 +59,7 @@ from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
 from splitbrain_loader.names import start_worker
+lazy from harness.shrinking.inspection import activities
 
 TRIES = 1_000
 SEEDS = 20
@@ -279,8 +280,6 @@ def _verdict_without(spec: RunSpec, fault: int) -> str:
 
 def report_with_messages(folder: Path, ends: Callable[[], bool] | None = None) -> Path:
     """Write the report of a failed run after experiments, with its messages unless ``ends()`` is true first."""
-    from harness.shrinking.inspection import activities  # noqa: PLC0415 (imports every environment)
-
     with suppress(UsageError):
         activities(folder, ends)
     experiment(folder)

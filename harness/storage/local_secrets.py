@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 
 from harness.storage.redaction import secrets_of_variables
+lazy from harness.systems.compose.inputs import assignments
 
 VARIABLE_FILES = (".env*", "*.env")
 MIXED = re.compile(r"(?=.*[a-z])(?=.*[A-Z])(?=.*\d)[A-Za-z0-9]{10,}")
@@ -18,8 +19,6 @@ def local_secrets() -> dict[str, str]:
     found: dict[str, str] = {}
     for path in sorted({path for pattern in VARIABLE_FILES for path in Path().glob(pattern)}):
         if path.is_file():  # reading a pipe could block
-            from harness.systems.compose.inputs import assignments  # noqa: PLC0415 (slow to import)
-
             variables = assignments(path)
             found |= {value: name for name, value in variables.items() if MIXED.fullmatch(value)}
             found |= secrets_of_variables(variables)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Literal
+lazy import fcntl
 
 import msgspec
 
@@ -52,8 +53,6 @@ def keep(store: Store, run: Path, *, spare: bool = False) -> None:
     """Count a run's node data and trim the store: first what alone exceeds the limit, then ``spare``, then oldest."""
     if not is_linux() or not (size := _size(run)):  # elsewhere, no node has its data in the store
         return
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     limit, path = limit_bytes(), store.root / INDEX_FILE
     lock = os.open(store.root, os.O_RDONLY)
     try:

@@ -13,6 +13,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+lazy import fcntl
 
 from harness.storage.marker import marked_root
 from splitbrain_io.platforms import is_linux
@@ -28,8 +29,6 @@ def make_private(root: Path) -> None:
     """Close a store to other users, unless a run needs its way. Raises OSError."""
     mode = stat.S_IMODE(root.stat().st_mode)
     if mode == PASSABLE and is_linux() and (root / MARKER).is_file():
-        import fcntl  # noqa: PLC0415 (Windows lacks it)
-
         with suppress(BlockingIOError), _locked(root / MARKER, fcntl.LOCK_EX | fcntl.LOCK_NB):
             root.chmod(PRIVATE)
     elif mode & ~PRIVATE:
@@ -48,8 +47,6 @@ def reachable(run: Path, nodes: Iterable[str], *, may_change_user: bool) -> Iter
     if not may_change_user or os.geteuid() != 0:
         yield
         return
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     try:
         with _locked(root / MARKER, fcntl.LOCK_SH):  # the last run that ends closes the store
             for node in nodes:
@@ -97,8 +94,6 @@ def _stop_inheriting(directory: Path) -> None:
 
 @contextmanager
 def _locked(path: Path, operation: int) -> Iterator[None]:
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     descriptor = os.open(path, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, operation)

@@ -13,7 +13,7 @@ from functools import cache
 from hashlib import blake2b
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -25,9 +25,9 @@ from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
 from splitbrain_loader.references import is_local
-
-if TYPE_CHECKING:
-    from harness.planning.system_under_test import SystemUnderTest
+lazy from harness.planning.system_registry import files_to_record, of_stored_run, roles_to_record
+lazy from harness.planning.system_under_test import SystemUnderTest
+lazy from harness.systems.libraries import libraries_of
 
 PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_io", "splitbrain_loader")))
 """the packages whose code can affect a run"""
@@ -97,8 +97,6 @@ def program_files(spec: RunSpec) -> list[str]:
 
 def inputs_of(specs: Iterable[RunSpec]) -> Iterator[str]:
     """Yield the paths of the user's files that these runs read, among words that name no file."""
-    from harness.planning.system_registry import files_to_record  # noqa: PLC0415 (imports every system)
-
     for spec in {msgspec.json.encode(replace(spec, seed=0)): spec for spec in specs}.values():
         yield from (*files_to_record(spec), *own_files(spec), *program_files(spec))
         yield from filter(None, (spec.bin, spec.hosts))
@@ -110,8 +108,6 @@ def named_files(spec: RunSpec) -> dict[str, Any]:
 
     The roles of a protocol from a file are added, so that nothing must run that file to read the run.
     """
-    from harness.planning.system_registry import files_to_record, roles_to_record  # noqa: PLC0415
-
     files = {name: file_sha256(Path(name)) for name in (*files_to_record(spec), *own_files(spec))}
     roles = {"roles": msgspec.to_builtins(found)} if (found := roles_to_record(spec)) else {}
     entries = roles | _test_entry(spec)
@@ -156,16 +152,12 @@ def system_identity(spec: RunSpec, sut: SystemUnderTest) -> dict[str, Any]:
         return {"program": file_sha256(Path(shutil.which(spec.bin) or spec.bin))}
     identity: dict[str, Any] = {"system_version": sut.version} if sut.version else {}
     if sut.embedded_file is not None:
-        from harness.systems.libraries import libraries_of  # noqa: PLC0415 (reads the packages' metadata)
-
         identity["libraries"] = libraries_of(sut.embedded_file, spec.options.get("config"))
     return identity
 
 
 def recorded_system(spec: Mapping[str, Any], made_by: Mapping[str, Any]) -> SystemUnderTest:
     """Describe the system of a stored run, even if it is not installed."""
-    from harness.planning.system_registry import of_stored_run  # noqa: PLC0415 (imports every system)
-
     return of_stored_run(spec, recorded_roles(made_by) if "roles" in made_by else None)
 
 

@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
+lazy from hashlib import sha256
 
 ID = re.compile("[0-9a-f]{4,7}")
 """an id, or enough of its start"""
@@ -29,8 +30,6 @@ def store_of(directory: Path) -> Path | None:
 
 def run_id(directory: Path) -> str | None:
     """Return the id of a run or a campaign, or None if it is in no store."""
-    from hashlib import sha256  # noqa: PLC0415 (it loads OpenSSL, and few commands need it)
-
     store = store_of(directory)
     if store is None:
         return None

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 import numpy as np
+lazy import yaml
 
 from checkers import history
 from checkers.columns import History
@@ -21,6 +22,7 @@ from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.planning.traits import Traits, traits_of
 from nemeses.phrases import mapping
+lazy from splitbrain_io import strict_yaml
 
 
 class Run(msgspec.Struct):
@@ -166,10 +168,6 @@ def _json(path: Path, notes: list[str]) -> dict[str, Any]:
 
 
 def _yaml(path: Path, notes: list[str]) -> Any:
-    import yaml  # noqa: PLC0415 (slow to import, and a lone history needs none)
-
-    from splitbrain_io import strict_yaml  # noqa: PLC0415
-
     try:
         return strict_yaml.load(path.read_text("utf-8"))
     except FileNotFoundError:

@@ -12,6 +12,10 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
+lazy from detect_secrets import plugins
+lazy from detect_secrets.plugins.base import RegexBasedDetector
+lazy from detect_secrets.util.importlib import import_types_from_package
+
 WORD = re.compile(r"(?<![\w+/=.:-])[\w+/=.:-]{20,}", re.ASCII)
 WORD_MAX = 4096
 """Longer words are data, and some patterns would take quadratic time in them."""
@@ -55,10 +59,6 @@ def _is_random(word: str) -> bool:
 
 @cache
 def _formats() -> list[re.Pattern[str]]:
-    from detect_secrets import plugins  # noqa: PLC0415 (few texts have a word that needs the library)
-    from detect_secrets.plugins.base import RegexBasedDetector  # noqa: PLC0415
-    from detect_secrets.util.importlib import import_types_from_package  # noqa: PLC0415
-
     classes = import_types_from_package(
         plugins, filter=lambda kind: not (isinstance(kind, type) and issubclass(kind, RegexBasedDetector))
     )

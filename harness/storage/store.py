@@ -18,6 +18,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from itertools import count
 from pathlib import Path
+lazy from hashlib import file_digest
 
 from harness.errors import UsageError
 from harness.storage.marker import IGNORE_ALL, IGNORE_FILE, foreign_entry, is_own_link, marked_root
@@ -25,6 +26,8 @@ from harness.storage.ownership import return_at_exit, return_store
 from harness.storage.privacy import PRIVATE, make_private
 from harness.storage.run_ids import ID, run_id, store_of, with_id
 from splitbrain_io.stored_files import MARKER
+lazy from harness.storage.fingerprints import note_secrets
+lazy from harness.storage.local_secrets import local_secrets
 
 DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
@@ -63,8 +66,6 @@ def file_sha256(path: Path) -> str:
     """Return the hex SHA-256 of a file, or ``""`` if there is none."""
     if not path.is_file():
         return ""
-    from hashlib import file_digest  # noqa: PLC0415 (it loads OpenSSL, and few commands need it)
-
     with path.open("rb") as file:
         return file_digest(file, "sha256").hexdigest()
 
@@ -168,9 +169,6 @@ def create_root(root: Path) -> None:
 
 def _note_variables(root: Path) -> None:
     """Let an export recognize this command's secrets, even if another step of a CI job makes it."""
-    from harness.storage.fingerprints import note_secrets  # noqa: PLC0415 (few commands need them)
-    from harness.storage.local_secrets import local_secrets  # noqa: PLC0415
-
     note_secrets(root, local_secrets())
 
 

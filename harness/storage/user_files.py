@@ -10,6 +10,8 @@ from importlib.metadata import packages_distributions, version
 from pathlib import Path
 from typing import Any
 
+lazy from docker.utils.build import exclude_paths
+
 from harness.errors import UsageError
 from harness.planning.compose_upgrades import compared
 from harness.planning.spec import RunSpec
@@ -153,8 +155,6 @@ class UserFiles:
 
     def _add_project(self, project: Project) -> None:
         """Add the Compose files, the build contexts, and what services mount from the project's directories."""
-        from docker.utils.build import exclude_paths  # noqa: PLC0415 (loads the engine's client)
-
         files, env_files = inputs.sources(project.files, project.settings)
         self.variables |= inputs.variables(project.files, project.settings)
         self.images += [image for image in builds.other_images(project) if image not in self.images]

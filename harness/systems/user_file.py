@@ -45,6 +45,7 @@ from harness.systems.user_client import ThreadedClient, run_in_thread
 from harness.systems.wrong_port import PortCheck
 from nodes.promises import Promises, check_groups
 from splitbrain_loader import UserFile
+lazy from workloads import registry
 
 REQUESTS = ("read", "write", "cas")
 READY_TIMEOUT_S = 1.0
@@ -365,8 +366,6 @@ def _check_methods(client: Any) -> None:
 
 def _requests_of(names: Iterable[str]) -> list[str]:
     """Return the requests that these workloads send. Raises ValueError for an unknown name."""
-    from workloads import registry  # noqa: PLC0415  imports every workload
-
     try:
         return [request for name in names for request in registry.get(name).requests]
     except ValueError as e:

@@ -23,6 +23,7 @@ from harness.running.run import Outcome
 from harness.storage.guest_file import TRACE
 from harness.storage.provenance import local_objects
 from harness.vm import build, inputs
+lazy from harness.vm.runs import execute
 
 RNDRESEEDCRNG = 0x5207
 
@@ -100,8 +101,6 @@ def _begin() -> None:
 
 
 def _execute_in_guest(planned: Plan, folder: Path) -> Outcome:
-    from harness.vm.runs import execute  # noqa: PLC0415 (it needs Linux)
-
     return execute(planned, folder)
 
 

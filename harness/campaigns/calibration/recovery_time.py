@@ -27,6 +27,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from harness.running.verdict.storm_results import has_hung
 from nemeses.fault import Fault
+lazy from harness.running import run as running
 
 FAULT_MS = 8_000
 """in simulation, how long a leader stays killed or cut off, and how long all nodes may take to start again"""
@@ -210,8 +211,6 @@ def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
 
     The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
     """
-    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
-
     able = environment_of(subject).faults(subject)
     ways = [
         ("kill", "leader", "leader", FAULT_MS),
@@ -231,7 +230,7 @@ def simulated(subject: Subject) -> tuple[float | None, ObservedFailure | None]:
     )
     with run_scratch() as scratch:
         try:
-            results = execute(spec, Path(scratch), report=False).results
+            results = running.execute(spec, Path(scratch), report=False).results
         except UsageError, HarnessError:
             return None, None  # if the system does not even start, the campaign's own runs report that
     if merge(results) != "invalid":

@@ -20,6 +20,7 @@ from typing import Any, Self
 from urllib.parse import urlsplit
 
 import msgspec
+lazy from distributed import KilledWorker
 
 from harness import old_imports
 from harness.campaigns.dask.execution import Copy, Files, execute, inside, needs_of, obstacle_to, write_files
@@ -289,8 +290,6 @@ class DaskCluster:
 
     def result(self, future: Future[Any]) -> Any:
         """Return the result of ``submit``. Raises DiedError, or UsageError if the cluster has become unusable."""
-        from distributed import KilledWorker  # noqa: PLC0415 (an extra)
-
         if self._pinned.pop(future, None) == []:
             raise DiedError("all Dask workers that can execute this run have left")
         try:

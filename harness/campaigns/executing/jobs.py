@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Protocol, Self
+from typing import Any, Protocol, Self
 
 import msgspec
 
@@ -39,9 +39,10 @@ from harness.running.recording.resource_use import Use, reaped_cpu_s
 from harness.storage import node_data
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
-
-if TYPE_CHECKING:
-    from harness.running.run import Outcome
+lazy from harness.report import run_report
+lazy from harness.running import run as running
+lazy from harness.running.run import Outcome
+lazy from harness.shrinking.inspection import record_steps
 
 PATIENCE_S = 60.0
 """If no run ends for this many seconds, the display is told that the campaign is still waiting."""
@@ -130,8 +131,6 @@ def make_with_steps(job: Job, directory: Path) -> Entry | JobError:
         return entry
     is_from_hunt = bool(entry.recipe)  # A hunt records steps later, and only for the failures that it prints.
     if entry.verdict == "invalid" and job.spec.simulated and not is_from_hunt:
-        from harness.shrinking.inspection import record_steps  # noqa: PLC0415 (only failures need it)
-
         with suppress(SpentError, UsageError), within(job.limits):  # The verdict stands without the steps.
             record_steps(directory)
     is_planned = job.planned.number >= 0  # The reruns of known failures have negative numbers.
@@ -167,13 +166,11 @@ def guarded(job: Job, action: Callable[[], Entry]) -> Entry | JobError:
 
 def make(job: Job, directory: Path) -> Entry:
     """Execute one run in ``directory`` and return its journal entry."""
-    from harness.running.run import execute  # noqa: PLC0415 (it imports every environment, which is slow)
-
     directory.mkdir(parents=True, exist_ok=True)
     spec = job.spec
     entry = blank(job)
     if spec.simulated:
-        outcome = execute(spec, directory, report=False)
+        outcome = running.execute(spec, directory, report=False)
     else:
         node_data.delete(directory)  # An earlier try, whose worker died, had nodes at other addresses.
         cut_off.sleep(job.delay_s if spec.traits.can_starve else 0.0)
@@ -181,7 +178,7 @@ def make(job: Job, directory: Path) -> Entry:
         crash_points_file = tally_file(campaign_directory, spec.system)
         cpu_before_s = reaped_cpu_s()
         with _late_start_error_as_usage_error(directory):
-            outcome = execute(spec, directory, report=False, points_file=crash_points_file)
+            outcome = running.execute(spec, directory, report=False, points_file=crash_points_file)
         entry.use = _whole_use(outcome, reaped_cpu_s() - cpu_before_s)
     fill_entry(entry, spec, outcome, directory)
     if spec.simulated:
@@ -288,8 +285,6 @@ def with_report(job: Job, result: Entry | JobError) -> Entry | JobError:
 
 def write_report(entry: Entry, directory: Path) -> None:
     """Write a run's HTML report, provided that it has results and its files were kept."""
-    from harness.report import run_report  # noqa: PLC0415 (it is slow to import, and many runs get no report)
-
     if entry.kept and (directory / RESULTS_FILE).is_file():
         run_report(directory)
 

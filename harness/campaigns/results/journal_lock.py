@@ -6,6 +6,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
+lazy import fcntl
+lazy import msvcrt
 
 from harness.campaigns.results.journal import JOURNAL_FILE
 
@@ -27,11 +29,7 @@ def lock(campaign: Path) -> BinaryIO | None:
 
 def _take(file: BinaryIO) -> None:
     if sys.platform == "win32":
-        import msvcrt  # noqa: PLC0415
-
         file.seek(BEYOND_THE_END)
         msvcrt.locking(file.fileno(), msvcrt.LK_NBLCK, 1)
     else:
-        import fcntl  # noqa: PLC0415
-
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)

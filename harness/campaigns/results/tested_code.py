@@ -23,6 +23,8 @@ from harness.storage.store import RUN_FILE, cached_sha256, write_atomic
 from harness.storage.used_files import read_images, read_used
 from nemeses.phrases import mapping
 from splitbrain_loader import modules_beside
+lazy from harness.live.containers import base, engine
+lazy from harness.storage.user_files import UserFiles
 
 TESTED_FILE = "tested.json"
 SCRIPTS = (".py", ".sh", ".js", ".mjs", ".cjs", ".ts", ".rb")
@@ -110,8 +112,6 @@ class CodeRecord:
 
     def _image_inputs(self, spec: RunSpec) -> list[str]:
         """Return the user's files that are copied or mounted into containers."""
-        from harness.storage.user_files import UserFiles  # noqa: PLC0415 (imports every system)
-
         key = repr((spec.system, spec.options, spec.upgrade_from))
         if key not in self._inputs:
             self._inputs[key] = []
@@ -175,7 +175,5 @@ def _change(item: Item) -> str:
 
 def _image_id(name: str) -> str:
     """Raises UsageError if no engine responds."""
-    from harness.live.containers import base, engine  # noqa: PLC0415 (loads Docker's client)
-
     with engine.reported(), closing(engine.Engine()) as host:
         return base.image_id(host.client, name)

@@ -18,6 +18,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
+lazy import fcntl
 
 from harness.errors import UsageError, one_line
 from harness.live.containers import engine
@@ -202,8 +203,6 @@ def _was_read(file: Path) -> bool:
 def locked(tree: Path) -> Iterator[None]:
     """Keep another gate from making the same build meanwhile, and from removing it until this process ends."""
     require_linux("gate: building a version")
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     cache.use(tree)
     tree.parent.mkdir(parents=True, exist_ok=True)
     with tree.with_suffix(".lock").open("wb") as lock:

@@ -8,6 +8,7 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any
+lazy import fcntl
 
 import msgspec
 
@@ -92,8 +93,6 @@ class Images:
         """Keep other runs of the Compose file from moving the tags. Two builds of one tag at once can fail."""
         with ExitStack() as leaving:
             with suppress(OSError, ImportError):  # Windows and some file systems have no such locks
-                import fcntl  # noqa: PLC0415
-
                 file = leaving.enter_context(self._project.files[0].open("rb"))
                 while self._builds:
                     with suppress(BlockingIOError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+lazy import resource
 
 import psutil
 
@@ -36,8 +37,6 @@ def limit_own_memory(pids: Iterable[int], headroom_kb: int | None, *, only_data:
     ``only_data`` limits writable memory instead of the address space, which threads and many runtimes reserve long
     before they use it.
     """
-    import resource  # noqa: PLC0415  not on every system that can read a store
-
     kind = resource.RLIMIT_DATA if only_data else resource.RLIMIT_AS
     for pid in pids:
         # It may have exited, or belong to another user.

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
@@ -29,10 +29,8 @@ from harness.systems.port import Adapter, Place, blame
 from nodes.daemon import Daemon, end, start_time
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
-
-if TYPE_CHECKING:
-    from harness.live.containers.engine import Engine
-
+lazy from harness.live.containers import engine
+lazy from harness.live.containers.engine import Engine
 
 PROCESS = "supervisor.json"
 ANSWER_S, CLEAN_UP_S, POLL_S = 180.0, 30.0, 0.05
@@ -194,8 +192,6 @@ class Supervised:
         lazyfs.sweep()
         with suppress(OSError, UsageError, msgspec.MsgspecError):  # the next run in containers sweeps too
             if self._spec().traits.has_containers:
-                from harness.live.containers import engine  # noqa: PLC0415 (loads the engine's client)
-
                 with closing(engine.Engine()) as host, suppress(*engine.TROUBLE):
                     engine.sweep(host.client)
 
@@ -219,8 +215,6 @@ class Supervised:
 
 def in_containers(host: Engine, name: str) -> Supervised | None:
     """Find the reference cluster of this name by its containers, whatever its store. Raises UsageError."""
-    from harness.live.containers import engine  # noqa: PLC0415 (loads the engine's client)
-
     with engine.reported():
         containers = host.client.api.containers(all=True, filters={"label": engine.RUN})
     folders = {Path(container["Labels"][engine.RUN]) for container in containers}

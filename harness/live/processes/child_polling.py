@@ -13,6 +13,7 @@ import struct
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+lazy import fcntl
 
 from checkers.runs.crashes import FATAL_SIGNALS
 from harness.live.processes.child_crashes import SIGNAL_MASK, ChildCrash
@@ -38,8 +39,6 @@ def _pidfd(pid: int) -> int | None:
 
 def _wait_status(pidfd: int) -> int | None:
     """Return how a process ended; None if it has not been reaped. Raises OSError if the kernel cannot tell."""
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     valid, status = INFO.unpack(fcntl.ioctl(pidfd, PIDFD_GET_INFO, INFO.pack(PIDFD_INFO_EXIT, 0)))
     return status if valid & PIDFD_INFO_EXIT else None
 

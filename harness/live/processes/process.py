@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
@@ -37,12 +36,12 @@ from harness.live.third_party.versions import Version
 from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
 from nemeses.port import DiskTrouble, NodeState
+lazy from harness.live.faults import cache_calls
+lazy from harness.live.third_party.namespaces import Namespace
 
 with suppress(ImportError):  # Windows lacks it, and imports this module only to reject real clusters
     import resource
 
-if TYPE_CHECKING:
-    from harness.live.third_party.namespaces import Namespace
 
 SEED_MAX = (1 << 62) - 1
 PR_SET_PDEATHSIG = 1
@@ -309,8 +308,6 @@ class ProcessRunner(LocalRunner):
     ) -> AbstractContextManager[Callable[[], None] | None]:
         if self._disk is None and not traced:
             return nullcontext()
-        from harness.live.faults import cache_calls  # noqa: PLC0415 (it loads only on Unix)
-
         trace = cache_calls.FileTrace(self._start, self.footprint.helpers) if traced and self._start else None
         return cache_calls.watched(None if self._disk is None else self._data, program, trace)
 

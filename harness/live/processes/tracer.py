@@ -26,6 +26,7 @@ import signal
 import socket
 import sys
 from contextlib import suppress
+lazy import fcntl
 
 PLAN, LOG = "plan", "log"
 ARMED, RAN, REFUSED = "armed", "ran", "refused"
@@ -283,8 +284,6 @@ def _attach_waiting(tracer: Tracer, harness: socket.socket) -> bool:
 
 
 def main(directory: str) -> None:
-    import fcntl  # noqa: PLC0415 (Windows lacks it)
-
     events = {signal.SIGCHLD, signal.SIGIO}
     signal.pthread_sigmask(signal.SIG_BLOCK, events)
     harness = socket.socket(fileno=0)

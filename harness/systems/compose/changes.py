@@ -13,6 +13,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+lazy from docker.utils.build import PatternMatcher
+
 from harness.systems.compose import builds, dockerfile
 from harness.systems.compose.old_version import Trees, mounted, used_files
 from harness.systems.compose.project import Project, host_path
@@ -178,7 +180,5 @@ def _ignored(section: dict[str, Any]) -> list[str]:
 
 def _matcher(patterns: Sequence[str]) -> Callable[[str], bool]:
     """Return a test of whether Docker's patterns match a relative path or one of its directories."""
-    from docker.utils.build import PatternMatcher  # noqa: PLC0415 (loads the engine's client)
-
     matcher = PatternMatcher(patterns)
     return lambda name: bool(matcher.matches(name))

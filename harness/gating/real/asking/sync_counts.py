@@ -16,6 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from harness.live.faults.file_log import FILE, START, SYNC_ALL
+lazy from harness.live.faults.intercept import file_pattern
 
 REMAINING_MAX = 0.6
 """A sync has vanished only if at most this share of a step's syncs remains. Of two in a commit, half remain."""
@@ -163,8 +164,6 @@ class _NodeLife:
 
 
 def _pattern(path: str) -> str:
-    from harness.live.faults.intercept import file_pattern  # noqa: PLC0415 (it loads only on Unix)
-
     return file_pattern(path)
 
 
