@@ -30,7 +30,7 @@ DECLARATIONS = "__splitbrain__"
 BARE_NAMES = frozenset(
     {"ADAPTER", "Client", "command", "image", "port", "programs", "requests", "server", "invoke"}
     | {"leads", "ready", "settings", "setup"}
-    | {"clock", "files", "helpers", "packages", "repair", "restart_s", "unsure"}
+    | {"clock", "files", "helpers", "packages", "repair", "restart_s"}
     | {"WORKLOAD", "checkers", "final", "reads", "request"}
     | {"CHECKER", "check"}
     | {"FAMILY", "begin", "end"}
@@ -48,9 +48,6 @@ SETTINGS = (
 
 class UserFileError(ValueError):
     """A user's Python file is unusable or raised an exception. The message names the file and, if known, the line."""
-
-
-OwnFileError = UserFileError  # released name
 
 
 class UserFile:

@@ -68,7 +68,7 @@ def test_the_top_level_names_are_closed() -> None:
     assert " ".join(sorted(BARE_NAMES)) == (
         "ADAPTER CHECKER Client FAMILY WORKLOAD begin check checkers clock command end files final helpers image "
         "invoke leads packages port programs reads ready repair request requests restart_s server settings "
-        "setup unsure"  # data
+        "setup"  # data
     )
 
 

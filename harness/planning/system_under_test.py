@@ -5,17 +5,18 @@ Only planning and the environments know which of these a run has. The rest of th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
 from msgspec.structs import asdict, replace
 
 from harness.systems.compose.adapter import ComposeAdapter
-from harness.systems.port import Adapter, groups_of
+from harness.systems.optional_names import check_declarations
+from harness.systems.port import Adapter
 from harness.systems.user_file import ClientFileAdapter, SqlAdapter
 from nodes.description import Roles, System, constant, minority
-from nodes.promises import Group, Promises, check_groups
+from nodes.promises import Group, check_groups
 from workloads import drivers, registry
 
 SILENT_S = 1e6
@@ -112,9 +113,9 @@ def of_protocol(system: System) -> SystemUnderTest:
 
 
 def of_adapter(adapter: Adapter) -> SystemUnderTest:
-    """Describe a third-party system, given by an adapter or a client file."""
-    recovery_s, may_fail = adapter.recovery_s, adapter.may_fail
-    groups, promises = groups_of(adapter), adapter.promises
+    """Describe a third-party system, given by an adapter or a client file. Raises ValueError."""
+    check_declarations(adapter)
+    recovery_s, may_fail, groups = adapter.recovery_s, adapter.may_fail, adapter.groups
     stated: dict[str, object] = {
         "may_fail": groups or adapter.may_fail,
         "recovery_s": recovery_s,
@@ -130,12 +131,12 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         adapter=adapter,
         requests=frozenset(adapter.requests),
         workloads=_workload_names(adapter.workloads),
-        version=adapter.version if isinstance(adapter.version, str) else "",
-        tolerates=frozenset(adapter.bears or _fault_names(adapter.tolerates)),
+        version=adapter.version,
+        tolerates=frozenset(adapter.tolerates),
         membership=adapter.membership,
         **_of_groups(groups, constant(may_fail) if isinstance(may_fail, int) else may_fail or minority),
         needs=adapter.needs if groups else None,
-        promises=promises if isinstance(promises, Promises) else Promises(),
+        promises=adapter.promises,
         has_leader=adapter.reports_leader(),
         recovery_s=None if recovery_s is None else constant(recovery_s),
         stated=frozenset(name for name, value in stated.items() if value is not None),
@@ -211,18 +212,7 @@ def _no_core(*_arguments: object) -> NoReturn:
     raise NotImplementedError("only a protocol has a state machine")
 
 
-def _workload_names(value: Any) -> tuple[str, ...]:
-    """Return the workloads that ``value`` names. An older adapter may use the attribute for something else."""
-    listed = value if isinstance(value, set | frozenset | list | tuple) else ()
-    named = [registry.ALIASES.get(name, name) for name in listed if isinstance(name, str)]
+def _workload_names(names: Collection[str]) -> tuple[str, ...]:
+    """Return these workloads without aliases, in the order of the registry. Raises ValueError for an unknown one."""
+    named = [registry.get(name).name for name in names]
     return tuple(name for name in registry.names() if name in named) if named else ()
-
-
-def _fault_names(value: Any) -> frozenset[str]:
-    """Return ``value`` if it names fault variants. An older adapter may use the attribute for something else."""
-    is_listed = isinstance(value, set | frozenset | list | tuple)
-    return (
-        frozenset(name for name in value if isinstance(name, str) and ":" in name)
-        if is_listed
-        else frozenset()
-    )

@@ -19,14 +19,13 @@ import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
 from harness.systems import maintenance, other_python
-from harness.systems.optional_names import keywords_of, workload_names
+from harness.systems.optional_names import keywords_of
 from harness.systems.port import (
     CRASH,
     FAILURES,
@@ -71,12 +70,6 @@ class ClientBugError(Exception):
     """An exception inside the node that the client file has not listed as an unknown outcome."""
 
 
-@cache
-def _workloads() -> list[str]:
-    """Return the workloads' names for the node, whose Python may be unable to import the workloads."""
-    return workload_names()
-
-
 class Remote:
     """The client in the harness: it forwards requests to an embedded ``Client``."""
 
@@ -89,7 +82,7 @@ class Remote:
         self._connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._lines = self._connection.makefile("rb")
         try:
-            self.invoke({"workload": self.workload, "config": dict(self.config), "workloads": _workloads()})
+            self.invoke({"workload": self.workload, "config": dict(self.config)})
         except BaseException:
             self.close()
             raise
@@ -170,7 +163,7 @@ class Library:
             failure = self._failure
             if failure is not None and (failure is not failure_before_waiting or failure.is_recent()):
                 raise RefusedError(UNSERVED, failure.error)
-            asked = keywords_of(self._open_once, 1, offered.get("workloads"))
+            asked = keywords_of(self._open_once, 1)
             keywords = {name: offered[name] for name in asked if name in offered}
             cpu_before_s = time.process_time()
             try:

@@ -10,6 +10,7 @@ unless it raises RefusedError; the client is then closed, and another one opened
 from __future__ import annotations
 
 import asyncio
+import builtins
 import os
 import threading
 import time
@@ -23,7 +24,6 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 from harness.eager import Handover
 from harness.systems import maintenance
-from harness.systems.optional_names import DICTS, is_placeholder
 from harness.systems.port import (
     ASKING,
     FAILURES,
@@ -41,6 +41,8 @@ T = TypeVar("T")
 Outcome = tuple[Any, Exception | None]
 """what a call has returned, and what it has raised"""
 
+DICTS: tuple[type[Any], ...] = (dict, getattr(builtins, "frozendict", dict))
+"""An embedded node may run on a Python that has no ``frozendict``."""
 THREADS = 64
 """The maximum number of concurrent requests to one member."""
 BUSY_REQUESTS = 50
@@ -233,7 +235,7 @@ class ThreadedClient:
     """An asynchronous client backed by a pool of the user's blocking ``Client`` objects, each with its own thread.
 
     Each object is created by ``make``, given the ``attributes``, and connected to the (host, port) pair ``endpoint``.
-    The exception types in ``unsure`` mean that the outcome of a request is unknown.
+    The exception types in ``unknown_errors`` mean that the outcome of a request is unknown.
 
     Requests with the same ``owner`` use the same object, since a lock may be tied to a connection. If ``make.alone``
     is true, each workload client gets its own object.
@@ -246,15 +248,15 @@ class ThreadedClient:
         make: Callable[[], Any],
         endpoint: tuple[str, int],
         attributes: Mapping[str, Any] | None = None,
-        unsure: tuple[type[Exception], ...] = (),
+        unknown_errors: tuple[type[Exception], ...] = (),
         port_check: PortCheck | None = None,
     ) -> None:
         self._port_check = port_check
         self._make = make
         self.endpoint = endpoint
         self._attributes = attributes or {}
-        self._unknown_errors = unsure
-        self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unsure)
+        self._unknown_errors = unknown_errors
+        self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unknown_errors)
         self._idle: defaultdict[str | None, list[_Worker]] = defaultdict(list)
         """owner -> its idle workers. Those under None serve the requests without an owner"""
         self._busy: set[_Worker] = set()
@@ -323,7 +325,7 @@ class ThreadedClient:
     def _open_client(self) -> Any:
         client = self._make()
         for name, value in self._attributes.items():
-            if not _is_own(client, name):
+            if name != "members" or not hasattr(client, name):  # a client of sets may have such a method
                 setattr(client, name, value)
         try:
             client.open(*self.endpoint)
@@ -343,13 +345,6 @@ class ThreadedClient:
         worker.submit(lambda: self._exchange.put(partial(done.give, _outcome(worker.close))))
         worker.stop()
         await done
-
-
-def _is_own(client: Any, name: str) -> bool:
-    """Return whether the user's class has an attribute for its own purposes, from before Splitbrain set it."""
-    if name == "members":
-        return hasattr(client, name)
-    return name == "workload" and not is_placeholder(getattr(client, name, None))
 
 
 def reply(kind: str, result: Any) -> dict[str, Any]:

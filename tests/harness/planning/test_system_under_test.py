@@ -4,13 +4,11 @@ import re
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
-from harness.planning.system_under_test import of_adapter, of_protocol
-from harness.systems.port import Adapter, Place
-from nodes.systems import RAFT
+from harness.planning.system_under_test import of_adapter
+from harness.systems.port import Adapter
 from tests.harness.planning.user_files import client_file
 
 HARNESS = Path(__file__).parents[3] / "harness"
@@ -39,30 +37,9 @@ def test_each_kind_says_what_the_harness_must_find_out(tmp_path):
     assert all({"startup", "progress"} <= set(sut.monitors) for sut in kinds)
 
 
-@pytest.mark.parametrize("name", ["bears", "tolerates"])
-def test_tolerated_faults_are_read_by_either_name(name):
-    adapter = type("Mine", (Adapter,), {"name": "mine", "requests": {"read"}, name: {"disk:lost"}})()
-    assert of_adapter(adapter).tolerates == {"disk:lost"}
-    protocol = replace(RAFT, sessions=False, hand_over="", tolerates=frozenset({"disk:lost"}))
-    assert of_protocol(protocol).tolerates == {"disk:lost"}
-
-
-@pytest.mark.parametrize("own", [2, ["timeouts"], lambda _self, _error: True])
-def test_an_adapter_may_use_the_new_name_for_itself(own):
-    adapter = type("Mine", (Adapter,), {"name": "mine", "requests": {"read"}, "tolerates": own})()
-    assert of_adapter(adapter).tolerates == set()
-
-
-@pytest.mark.parametrize("name", ["doors", "endpoints"])
-def test_endpoints_are_read_by_either_name(name):
-    place = Place("a", {"a": "inner"}, Path(), {}, **{name: {"a": {80: ("outer", 8080)}}})
-    assert place.door(80) == place.endpoint(80) == ("outer", 8080)
-
-
 @pytest.mark.parametrize(
     ("text", "errors", "warns"),
     [
-        ("unsure = (KeyError,)", (KeyError,), False),
         ("__splitbrain__ = {'unknown_errors': KeyError}", (KeyError,), False),
         ("unknown_errors = (KeyError,)", (), True),
     ],
@@ -70,3 +47,19 @@ def test_endpoints_are_read_by_either_name(name):
 def test_unknown_errors_are_a_setting_only_if_declared(tmp_path, capsys, text, errors, warns):
     assert client_file(tmp_path, text).adapter._unknown_errors == errors
     assert ("__splitbrain__" in capsys.readouterr().err) == warns
+
+
+def adapter_with(**declared):
+    return type("Mine", (Adapter,), {"name": "mine", "requests": {"read"}, **declared})()
+
+
+def test_an_adapter_declares_faults_and_workloads():
+    sut = of_adapter(adapter_with(tolerates={"disk:lost"}, workloads=["lin-kv"]))
+    assert (sut.tolerates, sut.workloads) == ({"disk:lost"}, ("register",))
+
+
+@pytest.mark.parametrize("name", ["groups", "promises", "tolerates", "version", "workloads"])
+@pytest.mark.parametrize("value", [2, lambda _self: True])
+def test_an_adapters_declaration_of_another_form_is_rejected(name, value):
+    with pytest.raises(ValueError, match=f"^{name}: expected"):
+        of_adapter(adapter_with(**{name: value}))

@@ -1,4 +1,4 @@
-"""A client file may use the names of later settings for itself, and a file that means them as settings still can."""
+"""A documented top-level name of a client file is a setting, unless ``__splitbrain__`` says otherwise."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from harness.errors import UsageError
 from harness.systems.optional_names import settings_of
 from harness.systems.port import Place
 from splitbrain_loader import load
 from tests.harness.systems.client_files import WHOLE, of
-from tests.text import mentions
 
 DOCUMENTED = {
     "setup": "def setup(members, config): pass",
@@ -21,7 +21,6 @@ DOCUMENTED = {
     "settings": "settings = {'sync': 'what is synced'}",
     "clock": "def clock(host, port): pass",
     "repair": "def repair(members, folders): pass",
-    "unsure": "unsure = (KeyError,)",
     "packages": "packages = ['curl']",
     "files": "files = {'/srv/app.py': 'app.py'}",
     "helpers": "helpers = 1",
@@ -36,91 +35,54 @@ def is_setting(folder: Path, name: str, *lines: str) -> bool:
 
 
 @pytest.mark.parametrize("name", DOCUMENTED)
-@pytest.mark.parametrize(
-    "use",
-    ["", "def f({0}): return {0}", "def f(place): return {0}, place.helper, place.starts, place.config"],
-)
-def test_a_documented_use_is_a_setting(tmp_path: Path, capsys: Any, name: str, use: str) -> None:
+@pytest.mark.parametrize("use", ["", "def f(): return {}"])
+def test_a_documented_name_is_a_setting(tmp_path: Path, capsys: Any, name: str, use: str) -> None:
     assert is_setting(tmp_path, name, DOCUMENTED[name], use.format(name))
     assert not capsys.readouterr().err
 
 
 @pytest.mark.parametrize("name", DOCUMENTED)
-@pytest.mark.parametrize(
-    "own",
-    ["def {}(): pass", "import os as {}", "{} = 'text'", "from time import time as {}"],  # data
-)
-def test_another_form_is_the_files_own(tmp_path: Path, capsys: Any, name: str, own: str) -> None:
-    assert not is_setting(tmp_path, name, own.format(name), f"def f(): return {name}")
-    assert not capsys.readouterr().err
-
-
-@pytest.mark.parametrize(
-    ("name", "own"),
-    [
-        ("helpers", "helpers = 4"),
-        ("restart_s", "restart_s = 5"),
-        ("repair", "def repair(connection): pass"),
-        ("setup", "def setup(connection): pass"),
-        ("clock", "def clock(start, stop): pass"),
-        ("settings", "settings = {'timeout': 3}"),
-    ],
-)
-@pytest.mark.parametrize(
-    ("more", "taken", "warned"),
-    [
-        ("", False, True),
-        ("__splitbrain__ = dict({0}=None)", False, False),
-        ("__splitbrain__ = dict({0}={0})", True, False),
-        ("unsure = KeyError", True, False),
-    ],
-)
-def test_a_name_that_fits_and_that_the_file_uses(
-    tmp_path: Path, capsys: Any, name: str, own: str, more: str, taken: bool, warned: bool
-) -> None:
-    assert is_setting(tmp_path, name, own, f"def f(): return {name}", more.format(name)) == taken
-    assert mentions(capsys.readouterr().err, name, "setting") == warned
-
-
-def test_a_name_that_an_imported_client_uses_is_its_own(tmp_path: Path) -> None:
-    (tmp_path / "base_of_the_client.py").write_text(WHOLE.replace("None", "helpers") + "helpers = 4")
-    assert of(tmp_path, "from base_of_the_client import *").helpers == 0
+@pytest.mark.parametrize("own", ["def {}(): pass", "import os as {}", "{} = 'text'"])
+def test_another_form_is_an_error_that_says_how_to_keep_the_name(tmp_path: Path, name: str, own: str) -> None:
+    with pytest.raises(ValueError, match=f"^{name}: expected") as raised:
+        is_setting(tmp_path, name, own.format(name), f"def f(): return {name}")
+    remedy = str(raised.value).rpartition(" add ")[2]
+    (tmp_path / "mended").mkdir()
+    assert not is_setting(tmp_path / "mended", name, own.format(name), remedy)
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("restart_s = '2'", "restart_s: expected seconds, got '2'"),
-        ("def unsure(error): pass", "unsure: expected exception classes"),
-        (
-            "async def ready(host, port): pass",
-            "got async def ready(host, port)",
-        ),
         ("restart_sec = 2", "did you mean 'restart_s'?"),
+        ("def lead(host, port): pass", "did you mean 'leads'?"),
+        ("may_fail = 1", '{"may_fail": may_fail}'),
     ],
 )
-def test_a_mistyped_setting_gets_one_line(tmp_path: Path, capsys: Any, text: str, words: str) -> None:
-    assert of(tmp_path, WHOLE + text).restart_s is None
+def test_a_lookalike_gets_one_line(tmp_path: Path, capsys: Any, text: str, words: str) -> None:
+    of(tmp_path, WHOLE + text)
     (line,) = capsys.readouterr().err.splitlines()
     assert line.startswith("splitbrain: warning: mine.py: ")
     assert words in line
 
 
 @pytest.mark.parametrize(
-    ("default", "seen"), [(None, "lock"), ("register", "lock"), ("heavy", "heavy"), (7, 7)]
+    "text", ["def read(db, key): pass", "nodes = ['a']", "nodes = 3\n__splitbrain__ = {'nodes': None}"]
 )
-def test_a_default_of_the_files_own_is_kept(tmp_path: Path, default: Any, seen: Any) -> None:
-    text = WHOLE.replace("return None", "return self.workload") + f"    workload = {default!r}\n"
-    found = of(tmp_path, f"{text}def ready(host, port, workload={default!r}): return workload == {seen!r}")
+def test_a_name_of_the_files_own_gets_no_warning(tmp_path: Path, capsys: Any, text: str) -> None:
+    of(tmp_path, WHOLE + text)
+    assert not capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("default", "seen"), [(None, "lock"), ("heavy", "heavy")])
+def test_a_hook_keeps_a_default_that_is_not_empty(tmp_path: Path, default: Any, seen: Any) -> None:
+    found = of(tmp_path, f"{WHOLE}def ready(host, port, workload={default!r}): return workload == {seen!r}")
     place = Place("n0", {"n0": "127.0.0.1"}, tmp_path, {}, workload="lock")
-
-    async def main() -> None:
-        assert await found.client(place).request({"type": "read"}) == {"value": seen}
-        assert (await found.probe(place, None))[0].data == {"ready": True}
-
-    asyncio.run(main())
+    assert asyncio.run(found.probe(place, None))[0].data == {"ready": True}
 
 
-@pytest.mark.parametrize(("parameters", "taken"), [("host: Unknown, port", True), ("host: Unknown", False)])
-def test_a_hooks_annotations_are_not_evaluated(tmp_path: Path, parameters: str, taken: bool) -> None:
-    assert is_setting(tmp_path, "ready", f"def ready({parameters}) -> unknown.Type: pass") == taken
+def test_a_hooks_annotations_are_not_evaluated(tmp_path: Path) -> None:
+    assert is_setting(tmp_path, "ready", "def ready(host: Unknown, port) -> unknown.Type: pass")
+    (tmp_path / "other").mkdir()
+    with pytest.raises(UsageError, match=r"got async def leads\(host: .?Unknown"):
+        of(tmp_path / "other", WHOLE + "async def leads(host: Unknown, port): pass")

@@ -21,7 +21,7 @@ import sqlite3
 from splitbrain import Promises
 from splitbrain.adapters import Embedded, SqlClient
 
-def open_database(directory, config=None, workload="g-set"):
+def open_database(directory, workload, config=None):
     import only_for_the_node
     assert config and workload == "register"
     return directory / "db"

@@ -39,7 +39,11 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         ("def invoke", "async def invoke", "use blocking methods"),
         ("image", "__splitbrain__ = {'nodes': 0}\nimage", "nodes: expected"),
         ("image", "command = 3\nimage", "command: expected a list"),
-        ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
+        (
+            "image",
+            "__splitbrain__ = {'unknown_errors': 3}\nimage",
+            "unknown_errors: expected exception classes",
+        ),
         (
             'image, port = "it", 9000\nclass Client',
             "class Other",
@@ -168,7 +172,7 @@ class Session:
 
 def test_requests_of_one_owner_go_to_one_client_and_a_drivers_errors_may_leave_the_outcome_open() -> None:
     async def main() -> None:
-        client = ThreadedClient(Session, ("there", 1), {"workload": "lock"}, unsure=(KeyError,))
+        client = ThreadedClient(Session, ("there", 1), {"workload": "lock"}, unknown_errors=(KeyError,))
         for owner in ("p1", "p2"):
             assert (await client.request({"type": "acquire", "owner": owner}))["asked"] == ["acquire"]
         assert await client.request({"type": "release", "owner": "p1"}) == {
@@ -257,7 +261,10 @@ def test_a_file_may_import_modules_beside_it(tmp_path: Path) -> None:
 
 
 def test_an_error_of_the_driver_leaves_the_clock_unknown(tmp_path: Path) -> None:
-    found = of(tmp_path, WHOLE + "unsure = (KeyError,)\ndef clock(host, port): raise KeyError(host)")
+    found = of(
+        tmp_path,
+        WHOLE + "__splitbrain__ = {'unknown_errors': KeyError}\ndef clock(host, port): raise KeyError(host)",
+    )
     with pytest.raises(UnknownError):
         asyncio.run(found.clock(found.client(Place("n0", {"n0": "127.0.0.1"}, tmp_path, {}))))
 
