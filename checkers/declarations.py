@@ -299,8 +299,8 @@ def _borrows(checker: Any, name: str) -> bool:
 
 
 def final_violations(checker: Any) -> Any:
-    """Return a batch checker's ``final_violations`` (checkers/record.py), whose released name is ``lasting``."""
-    return getattr(checker, "lasting", getattr(checker, "final_violations", None))
+    """Return a batch checker's ``final_violations`` (checkers/record.py), or None if it declares none."""
+    return getattr(checker, "final_violations", None)
 
 
 def option_value(checker: Any, options: Mapping[str, Any], name: str) -> Any:

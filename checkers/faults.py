@@ -25,7 +25,6 @@ EXECUTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
 CLOCK = "the clock"
 HONESTY = "honesty"
-PERHAPS_LIFE, MOTION = STABILITY, EXECUTION  # released names
 
 
 class Fault(msgspec.Struct):
@@ -65,8 +64,6 @@ class Fault(msgspec.Struct):
         if "bit" in evidence:
             return evidence["bit"] is True
         return earlier.took_effect(self.family, evidence, self.detail)
-
-    bit = took_effect  # the name up to 0.4.0
 
     @property
     def acted(self) -> bool:

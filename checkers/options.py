@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
-from importlib import import_module
 from typing import Any
 
 from checkers.declarations import ANYTHING, BOOLEAN, LIST, NUMBER, TEXT, TEXTS, Option, OptionType
@@ -166,26 +165,3 @@ def check_read(options: Iterable[str], checkers: Iterable[str]) -> None:
         if option not in BUDGETS and not any(accepts(checker, option) for checker in chosen):
             others = ", ".join(name for name in sorted(BUILT_IN) if accepts(name, option))
             raise ValueError(f"{option}: not an option of {', '.join(chosen)}; it applies to {others}")
-
-
-_MOVED = {
-    "AMOUNT": ("declarations", "AMOUNT"),
-    "DRAINED": ("collections.queues", "DRAINED"),
-    "FRACTION": ("declarations", "FRACTION"),
-    "INDEX": ("collections.counters", "INDEX"),
-    "RETURNS": ("linearizability.checker", "RETURNS"),
-    "TRUTH": ("declarations", "BOOLEAN"),
-}
-"""the released name of an option type -> its module and its name there"""
-
-
-def __getattr__(name: str) -> Any:
-    """Find a moved type, or build ``OPTIONS`` (option -> type) or ``READ`` (checker -> options)."""
-    if name in _MOVED:
-        module, present = _MOVED[name]
-        return getattr(import_module(f"checkers.{module}"), present)
-    if name == "OPTIONS":
-        return {option.name: option.type for option in declared().values()}
-    if name == "READ":
-        return {checker: tuple(o for o in declared([checker]) if o not in BUDGETS) for checker in BUILT_IN}
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

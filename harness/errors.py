@@ -73,6 +73,3 @@ def as_usage_error(kind: type[Exception] | tuple[type[Exception], ...], prefix: 
         yield
     except kind as e:
         raise UsageError(f"{prefix}{e}") from e
-
-
-OwnCodeError = UserCodeError  # released name

@@ -18,7 +18,6 @@ from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Target, Trigger
 from nemeses.phrases import Phrase
 from nemeses.port import BasePort, Interface
-from splitbrain_loader.renamed import alias_fields
 
 LENGTH_MS_MIN = 200
 """the minimum duration of a planned fault, except within a rapid series such as a crash loop"""
@@ -39,7 +38,6 @@ CLOCK = "the clock"
 HONESTY = "honesty"
 REACHABLE = (LIFE, EXECUTION, MESSAGES)
 """``Family.needs`` of a fault whose effect shows in how a node handles messages"""
-PERHAPS_LIFE, MOTION, SPOKEN_TO = STABILITY, EXECUTION, REACHABLE  # the names up to 0.4.0
 
 
 class Effect(msgspec.Struct):
@@ -136,7 +134,6 @@ class Slot(msgspec.Struct, frozen=True):
 
 Series: TypeAlias = Callable[[str, "Shape", Slot], list[Fault]]
 """(family, shape, slot) -> the faults planned together for one slot, in order, without overlap"""
-Bout = Series  # the name up to 0.4.0
 Applied: TypeAlias = Callable[[Fault, Any, Draws], AbstractAsyncContextManager[Effect]]
 """(fault, port, stream) -> a context manager that injects the fault and heals it on exit. The port has the
 interfaces in ``uses``"""
@@ -161,8 +158,6 @@ class Shape(msgspec.Struct, frozen=True):
     - ``series``: plans its faults for one time window; by default, one fault that lasts for the whole window.
     - ``third_party``: if true, lists of supported faults name it separately, as ``family:variant``.
     - ``takes``, ``uses``: if given, they replace ``Family.takes`` and ``Family.uses``.
-
-    ``borne`` and ``bout`` are the names of ``if_tolerated`` and ``series`` up to 0.4.0.
     """
 
     name: str
@@ -173,20 +168,14 @@ class Shape(msgspec.Struct, frozen=True):
     nodes_min: int = 1
     percent: tuple[int, int] = (30, 120)
     by_name: bool = False
-    borne: bool = False
     succession: bool = False
     fewest: Callable[[int], int] = lambda n: n
-    bout: Series = single
     weight_of_two: int = 0
     if_tolerated: bool = False
     series: Series = single
     third_party: bool = False
     takes: tuple[str, ...] = ()
     uses: tuple[Interface, ...] = ()
-    _aliased: tuple[Any, ...] = ()
-
-    def __post_init__(self) -> None:
-        alias_fields(self, if_tolerated="borne", series="bout")
 
     def likelihood(self, nodes: int) -> int:
         """Return this variant's weight for random selection in a cluster of ``nodes`` nodes."""

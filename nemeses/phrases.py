@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from splitbrain_io.english import SECOND, count, duration, listing, were  # noqa: F401 - released here
+from splitbrain_io.english import listing
 
 
 class Phrase(msgspec.Struct, frozen=True):

@@ -106,7 +106,6 @@ def plan(
     may_fail: int | None = None,
     tolerates: Collection[str] = (),
     outlast: bool = False,
-    bears: Collection[str] = (),
     places: Places | None = None,
     aim_at_leader: bool = True,
     take_turns: bool = False,
@@ -119,7 +118,7 @@ def plan(
     | ``led`` | whether the system has a leader |
     | ``scale_ms`` | how long the system takes to recover; if known, it replaces ``interval_ms`` |
     | ``may_fail`` | how many members may fail while the rest still serves; None: a minority |
-    | ``tolerates`` | optional fault variants, such as ``disk:lost``, that this system tolerates; formerly ``bears`` |
+    | ``tolerates`` | optional fault variants, such as ``disk:lost``, that this system tolerates |
     | ``outlast`` | whether the cluster is real, so that faults outlast a failover and wait for restarts |
     | ``places`` | the groups and nodes that a name may aim at, as in ``kill:worker`` |
     | ``aim_at_leader`` | whether the harness learns who leads; if not, only variants that are named aim at a leader |
@@ -132,9 +131,7 @@ def plan(
     hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
     succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
     aims = [(name, aim(name, places or {})) for name in nemesis]
-    variants = partial(
-        _variants, nodes=len(nodes), led=led, succession=succession, tolerates=tolerates or bears
-    )
+    variants = partial(_variants, nodes=len(nodes), led=led, succession=succession, tolerates=tolerates)
     turns = [variants(name, one) for name, one in aims if not one.length_ms]
     timed = [(*variants(name, one), one.length_ms) for name, one in aims if one.length_ms]
     pace_ms = scale_ms or interval_ms

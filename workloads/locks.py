@@ -140,8 +140,10 @@ async def _acquire_and_release(send: Send, number: int) -> None:
     await send("release", -number, None if token is None else {"token": token})
 
 
-def workload(names: RequestNames, judging: dict[str, Any], doc: str = "", protocol: str = "") -> Workload:
-    """Build a lock-like workload. ``judging`` is the released name for its checker options."""
+def workload(
+    names: RequestNames, checker_options: dict[str, Any], doc: str = "", protocol: str = ""
+) -> Workload:
+    """Build a lock-like workload."""
     return Workload(
         name=names.name,
         doc=doc,
@@ -153,7 +155,7 @@ def workload(names: RequestNames, judging: dict[str, Any], doc: str = "", protoc
         reads=frozenset(),
         checkers=("lock", "stats", "availability", "progress"),
         requests=(names.acquire, names.release, names.use),
-        checker_options=judging,
+        checker_options=checker_options,
         options=names.options,
         spare={names.use: {"use_percent": 0}},
     )

@@ -8,7 +8,6 @@ from typing import Any, Protocol
 import msgspec
 
 from checkers.history import Op
-from splitbrain_loader.renamed import alias_fields
 from workloads.options import Option
 from workloads.probes import Probe
 
@@ -69,8 +68,6 @@ class Workload(msgspec.Struct):
     requests: tuple[str, ...]
     setup: Callable[[tuple[str, ...]], list[tuple[str, dict[str, Any]]]] | None = None
     """``(nodes)``: returns requests to send before the run, as (node, body), such as Maelstrom's topology message"""
-    judging: dict[str, Any] = {}
-    """the name of ``checker_options`` up to 0.4.0"""
     options: tuple[Option, ...] = ()
     """the options that ``generator`` and ``final`` take; they raise OptionError for any other"""
     spare: dict[str, dict[str, Any]] = {}
@@ -89,14 +86,6 @@ class Workload(msgspec.Struct):
     """for the reference: the fields of the requests and responses"""
     probe: Probe | None = None
     """the requests that prove, after the final reads, that the system still serves (workloads/probes.py)"""
-    _aliased: tuple[Any, ...] = ()
-
-    def __post_init__(self) -> None:
-        alias_fields(self, checker_options="judging")
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        msgspec.structs.force_setattr(self, name, value)
-        self.__post_init__()
 
     @property
     def parts(self) -> list[Callable[[Op], bool]]:

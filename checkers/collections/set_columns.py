@@ -21,9 +21,6 @@ from checkers.formatting import canonical
 from checkers.history import MalformedHistoryError
 from checkers.kernels import memberships, view
 from checkers.operations import Operation, Pairs, pair
-from checkers.record import Record
-from checkers.registry import create
-from checkers.result import Result
 
 REMOVES = frozenset({"remove"})
 NEVER = 1 << 62
@@ -324,14 +321,3 @@ def _function_mask(history: History, f: Any, wanted: frozenset[str]) -> Any:
 
 def _table(pairs: Pairs, chosen: Int64, key: Int64) -> Table:
     return Table(pairs.begin[chosen], pairs.end[chosen], pairs.outcome[chosen], key, key)
-
-
-def judge(history: History, *, linearizable: bool) -> Result:
-    """Run the checker "set-full". Early releases exported this function, and ``ANOMALIES``."""
-    return create("set-full").check(Record(history, options={"linearizable": linearizable}))
-
-
-def __getattr__(name: str) -> tuple[str, ...]:
-    if name == "ANOMALIES":
-        return create("set-full").anomalies
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

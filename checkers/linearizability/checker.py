@@ -38,7 +38,6 @@ from checkers.models.returning import MEANINGS, returning
 from checkers.record import Record
 from checkers.result import Cost, Result
 from checkers.txn.isolation import ANOMALIES
-from splitbrain_loader.renamed import Renamed
 
 NO_ORDER = "the results do not match any order of operations that respects real time"
 KINDS = {
@@ -145,7 +144,6 @@ class Linearizability:
         )
     )
     final_violations = True
-    lasting = Renamed("final_violations")
 
     def __init__(
         self,

@@ -3,4 +3,4 @@
   trace:
     - [n0, started, {}]
     - [n0, health, {healthy: true}]
-  twin_trace: {1: [n0, health, {healthy: false, why: exited with status 1}]}
+  trace_change: {1: [n0, health, {healthy: false, why: exited with status 1}]}

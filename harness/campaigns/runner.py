@@ -85,7 +85,6 @@ __all__ = [
     "JOURNAL_FILE",
     "TREND_FILE",
     "CampaignRunner",
-    "Conductor",
     "Header",
     "Progress",
     "read_journal",
@@ -674,9 +673,6 @@ class CampaignRunner:
         write_atomic(self.folder / "junit.xml", junit(state.name, runs, judgement))
         text = summary(state.name, runs, state.baseline, state.trend, judgement, state.known, overview)
         write_atomic(self.folder / "summary.md", text)
-
-
-Conductor = CampaignRunner  # Earlier releases had this name.
 
 
 def read_state(folder: Path) -> State | None:

@@ -8,19 +8,17 @@ from __future__ import annotations
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from statistics import NormalDist, median
-from typing import ClassVar, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 import numpy as np
 
 from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
-from harness.comparing.metrics import TOLERANCE as TOLERANCE  # noqa: PLC0414  a released name
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted, fisher
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
-from splitbrain_loader.renamed import RenamedKeywords
 
 SURE = 0.01
 """The significance level: the probability of a false alarm on any metric when two builds are equal."""
@@ -37,22 +35,6 @@ LARGE = 1.0
 """an estimated increase that does not pass while it is undecided, however wide its interval is"""
 
 Outcome = Literal["worse", "better", "same", "unsure"]
-
-
-class Question(msgspec.Struct, metaclass=RenamedKeywords, frozen=True):
-    """The released form of ``Metric``. ``source`` is the verdict to count, a figure's name, or a function."""
-
-    name: str
-    words: str
-    unit: str
-    source: str | Callable[[Measured], float | None]
-    least: float = 0.0
-    _released_keywords: ClassVar = {"value": "source"}
-
-    def value(self, run: Measured) -> float | None:
-        if callable(self.source):
-            return self.source(run)
-        return run.entry.verdict == self.source if self.unit == "runs" else run.figures.get(self.source)
 
 
 class Answer(msgspec.Struct, kw_only=True):

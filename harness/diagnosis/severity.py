@@ -42,6 +42,3 @@ def timing_signatures(results: Sequence[Result]) -> list[str]:
 def signatures(results: Sequence[Result]) -> list[str]:
     """Return the distinct ``checker:anomaly`` signatures of an invalid run, most severe first."""
     return list(dict.fromkeys(f"{result.checker}:{a.type}" for result, a in worst_first(results)))
-
-
-signs, timing_signs = signatures, timing_signatures  # released names

@@ -67,7 +67,7 @@ def warn_of_unused(runs: Iterable[RunSpec], sut: SystemUnderTest | None = None) 
     """Print a warning for each option that none of the runs which set it would use. Raises UsageError.
 
     The runs are taken together because a campaign may set an option that only some of its runs use. An unused
-    option is no error, because released campaigns and programs have some. ``sut`` is the system of all runs.
+    option is no error, because stored runs and campaigns have some. ``sut`` is the system of all runs.
     """
     is_used: dict[str, bool] = {}
     for spec in runs:

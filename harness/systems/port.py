@@ -16,7 +16,6 @@ from harness.errors import UsageError, one_line
 from nodes.description import Membership
 from nodes.promises import Group, Needs, Promises
 from splitbrain_io.client_errors import CANNOT_OPEN  # noqa: F401 (it was defined here)
-from splitbrain_loader.renamed import alias_fields
 
 UNANSWERED = 0
 """The error code for a request that timed out, so that its outcome is unknown."""
@@ -114,8 +113,6 @@ class Place(msgspec.Struct, frozen=True):
     folder: Path
     config: Mapping[str, Any]
     contained: bool = False
-    doors: Mapping[str, Mapping[int, tuple[str, int]]] = {}
-    """the released name of ``endpoints``"""
     members: tuple[str, ...] = ()
     """The members of the cluster. The other nodes in ``addresses`` are spares. Empty: all of them are members."""
     joins: bool = False
@@ -137,10 +134,6 @@ class Place(msgspec.Struct, frozen=True):
     """the system's groups and their nodes"""
     old_version: str = ""
     """the run's ``upgrade_from`` if this start is on the old version, and else empty"""
-    _aliased: tuple[Any, ...] = ()
-
-    def __post_init__(self) -> None:
-        alias_fields(self, endpoints="doors")
 
     def endpoint(self, port: int, member: str = "") -> tuple[str, int]:
         """Return the (host, port) that clients connect to in order to reach ``port`` on ``member`` (default: this
@@ -148,8 +141,6 @@ class Place(msgspec.Struct, frozen=True):
         """
         name = member or self.name
         return self.endpoints.get(name, {}).get(port) or (self.addresses[name], port)
-
-    door = endpoint  # released name
 
     @property
     def address(self) -> str:
@@ -216,8 +207,6 @@ class Adapter:
     faults: frozenset[str] = frozenset({"partition", "link", "kill", "pause", "clock", "power-loss", "disk"})
     tolerates: frozenset[str] = frozenset()
     """Opt-in faults, such as ``disk:lost``, that this system is expected to tolerate."""
-    bears: frozenset[str] = frozenset()
-    """the released name of ``tolerates``"""
     membership: Membership | None = None
     """The requests that add and remove members at run time, or None if the membership is fixed."""
     restart_s: float | None = None
@@ -344,15 +333,8 @@ class Adapter:
         return True
 
 
-def groups_of(adapter: Adapter) -> Sequence[Group]:
-    """Return the adapter's groups. An adapter of an earlier release may use that attribute for something else."""
-    groups = adapter.groups
-    is_declared = isinstance(groups, list | tuple) and any(isinstance(group, Group) for group in groups)
-    return groups if is_declared else ()
-
-
 def group_of(adapter: Adapter, node: str) -> Group | None:
-    return next((group for group in groups_of(adapter) if node in group.nodes), None)
+    return next((group for group in adapter.groups if node in group.nodes), None)
 
 
 def ports_of(adapter: Adapter, node: str) -> tuple[int, ...]:

@@ -105,7 +105,7 @@ class ZooClient:
     """
 
     def __init__(self, place: Place) -> None:
-        self.endpoint = self.door = place.endpoint(PORT)  # ``door`` is the released name
+        self.endpoint = place.endpoint(PORT)
         self._reads = place.config.get("reads", READS[0])
         self._idle: dict[str, list[Session]] = {name: [] for name in SERVED}
 

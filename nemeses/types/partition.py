@@ -57,8 +57,6 @@ DIRECTIONS = ("in", "out")
 EXPELLED = "expelled"
 IDLE = "no messages were sent over the links that were cut"
 """the reason that a report gives if no message was refused"""
-between = Between
-"""the old name of ``Between``, which nemeses of other packages use"""
 
 
 def others(nodes: Sequence[str], side: Sequence[str]) -> list[str]:

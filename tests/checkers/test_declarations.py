@@ -86,7 +86,7 @@ def test_a_class_written_for_an_earlier_release(tmp_path: Path) -> None:
         tmp_path,
         """from checkers.collections.echo import UniqueIds
 class CHECKER(UniqueIds):
-    name, anomalies, lasting, severity = "mine", ("duplicated", "odd"), False, 3
+    name, anomalies, final_violations, severity = "mine", ("duplicated", "odd"), False, 3
     def summary(self): ...
 """,
     )
@@ -102,10 +102,6 @@ def test_released_names() -> None:
     assert check(OPS, "bite") == check(OPS, "fault-effect") == check(OPS, "bite", nemesis=[])
     assert registry.describe("bite") == registry.describe("fault-effect")
     assert selftest.cases("bite") == selftest.cases("fault-effect") != []
-    case = msgspec.convert({"ops": [], "twin": {0: None}, "twin_trace": {1: None}}, selftest.Case)
-    assert (case.change, case.trace_change) == ({0: None}, {1: None})
-    assert "at_least_once" in options.READ["queue"]
-    assert options.OPTIONS["at_least_once"].fits(True)
 
 
 def test_checking_does_not_import_every_checker() -> None:

@@ -115,7 +115,7 @@ class Noting:
 
     name = "noting"
     anomalies = ()
-    lasting = True
+    final_violations = True
 
     def __init__(self, spends: Any = None) -> None:
         self.asked: list[int] = []
@@ -222,7 +222,7 @@ def test_an_element_that_a_set_lacks_may_come_and_one_that_nobody_added_may_not_
 class Final(Noting):
     """A checker whose findings a later op may undo."""
 
-    lasting = False
+    final_violations = False
 
 
 def test_another_packages_checker_is_followed_if_its_violations_last(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,10 +5,8 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from nemeses import registry, variants
-from nemeses.family import Shape, Variant, single
+from nemeses.family import Shape, Variant
 from nemeses.fault import Fault
 from nemeses.links import Between
 from nemeses.phrases import Phrase
@@ -42,11 +40,3 @@ def test_a_variant_replaces_the_familys_hooks_only_for_itself() -> None:
     assert (run(links("new")), run(links("explicit"))) == (2, 8)
     assert family.words.phrase is not None
     assert [family.words.phrase(["n0"], {"shape": s}).subject for s in ("new", "explicit")] == ["new", "n0"]
-
-
-def test_released_field_names_still_work() -> None:
-    old = Shape("one", "one node", 1, borne=True, bout=lambda *_: [])
-    assert (old.if_tolerated, old.series) == (True, old.bout)
-    assert old.series is not single
-    new = replace(old, if_tolerated=False, series=single)
-    assert (new.borne, new.bout) == (False, single)

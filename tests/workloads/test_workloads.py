@@ -5,7 +5,6 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from msgspec.structs import replace
 
 from checkers import create
 from checkers.history import NEMESIS, Op
@@ -249,15 +248,6 @@ def test_every_workload_describes_its_requests() -> None:
         assert workload.doc
         missing = [request for request in workload.requests if f"`{request}`" not in workload.protocol]
         assert workload.sees or not missing, workload.name
-
-
-def test_checker_options_keep_their_released_name() -> None:
-    old = replace(registry.get("bank"), judging={"total": 1})
-    assert old.checker_options == {"total": 1}
-    new = replace(old, checker_options={"total": 2})
-    assert new.judging == {"total": 2}
-    new.judging = {"total": 3}
-    assert new.checker_options == {"total": 3}
 
 
 @pytest.mark.parametrize("name", ["echo", "unique-ids"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from statistics import fmean
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 import msgspec
 
@@ -20,7 +20,6 @@ from harness.campaigns.results.journal_entry import Entry, Figures, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
 from harness.limitations import Effect, Kind, Limitation, having
-from splitbrain_loader.renamed import RenamedKeywords
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
@@ -34,7 +33,7 @@ CODES_BY_SEVERITY = (FAILED, INVALID, USAGE, UNKNOWN)
 """A campaign exits with the first of these codes that one of its criteria causes."""
 
 
-class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria of a campaign."""
 
     invalid: Annotated[int, msgspec.Meta(ge=0)] = 0
@@ -59,9 +58,6 @@ class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknow
     """Whether runs with Byzantine faults must yield proof against each Byzantine node."""
     max_outage_fraction: Share | None = None
     """The largest fraction of a run's main phase that may pass without service."""
-
-    min_bite = property(lambda self: self.min_effective)  # Earlier releases had this name.
-    _released_keywords: ClassVar = {"min_bite": "min_effective"}
 
 
 class Judgement(msgspec.Struct):

@@ -51,7 +51,6 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     shapes: dict[str, int] = {}
     messages: dict[str, int] = {}
     points: dict[str, int] = {}
-    dense: int = 0  # released field
     recipes: dict[str, int] = {}
     by_workload: dict[str, WorkloadTotals] = {}
     settings: dict[str, int] = {}
@@ -105,7 +104,6 @@ class ShortRuns(msgspec.Struct, kw_only=True):
         for name in ("failures", "workloads", "shapes", "messages", "points", "recipes", "settings"):
             add_counts(getattr(self, name), getattr(other, name))
         self.examples = other.examples | self.examples
-        self.dense = self.recipes.get("dense", 0)
         add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():
             self.count_unknown(checker, reason)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from textwrap import shorten
-from typing import Any, ClassVar, Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -22,7 +22,6 @@ from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs 
 from harness.planning.long_fault import Remedy
 from harness.running.recording.resource_use import Use
 from splitbrain_io.english import count
-from splitbrain_loader.renamed import RenamedKeywords
 
 BRIEF_MAX = 200
 """In a list of many runs, the reason for a verdict is shortened to this many characters."""
@@ -33,7 +32,7 @@ NS_PER_MS = 1_000_000
 PARTS_PER_MILLION = 1_000_000
 
 
-class FaultEffects(msgspec.Struct, metaclass=RenamedKeywords):
+class FaultEffects(msgspec.Struct):
     """Numbers of faults by outcome: with an observable effect, without one, or never triggered."""
 
     effective: int = msgspec.field(default=0, name="bit")
@@ -41,11 +40,6 @@ class FaultEffects(msgspec.Struct, metaclass=RenamedKeywords):
     unfired: int = 0
     unobservable: int = 0
     """This many of the effective faults have an effect that cannot be observed, and was assumed."""
-
-    # Earlier releases had these names for the attributes and the constructor's arguments.
-    bit = property(lambda self: self.effective)
-    did_not_bite = property(lambda self: self.ineffective)
-    _released_keywords: ClassVar = {"bit": "effective", "did_not_bite": "ineffective"}
 
     @property
     def injected(self) -> int:
@@ -56,9 +50,6 @@ class FaultEffects(msgspec.Struct, metaclass=RenamedKeywords):
         self.ineffective += other.ineffective
         self.unfired += other.unfired
         self.unobservable += other.unobservable
-
-
-Bite = FaultEffects  # Earlier releases had this name.
 
 
 class Control(msgspec.Struct, frozen=True):
@@ -279,8 +270,6 @@ class Figures(msgspec.Struct, kw_only=True):
         """Return the fraction of a type's faults that had an observable effect; None if none was injected."""
         effects = self.bite.get(fault_type, FaultEffects())
         return effects.effective / effects.injected if effects.injected else None
-
-    bite_rate = effective_fraction  # Earlier releases had this name.
 
 
 def figures(entries: Iterable[Entry], started: str = "") -> Figures:

@@ -45,7 +45,7 @@ class AdapterNodes:
             node: {port: place.endpoint(port, node) for port in self._ports(node)}
             for node in self._cluster.nodes
         }
-        fields = {key: value for key, value in asdict(place).items() if key not in ("doors", "_aliased")}
+        fields = asdict(place)
         state = state_of(observed, is_serving=self._cluster.serving(name))
         if state == "down" and name not in self._cluster.members:
             state = "spare"

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, nearest
 from harness.systems.compose.project import Project, replicas, tcp_ports
-from harness.systems.port import Adapter, Client, Event, Place, groups_of
+from harness.systems.port import Adapter, Client, Event, Place
 from harness.systems.user_client import NoClient
 from nodes.promises import Group
 
@@ -61,7 +61,7 @@ class ComposeAdapter(Adapter):
 
         Without such groups, clients call the services that declare the client's port, or else all services.
         """
-        services, declared = self._services, {group.name: group for group in groups_of(self._client)}
+        services, declared = self._services, {group.name: group for group in self._client.groups}
         for name in declared.keys() - services.keys():
             client = self.project.settings.client
             raise UsageError(f"system: {client}: groups: {name!r} is not a service{nearest(name, services)}")

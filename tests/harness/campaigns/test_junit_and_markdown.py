@@ -84,8 +84,8 @@ def test_figures_add_up() -> None:
     assert (total.runs, total.valid, total.invalid, total.unknown) == (3, 2, 0, 1)
     assert (total.operations, total.ok, total.ok_fraction) == (300, 190, 0.633333)
     assert total.max_recovery_s == 4.0
-    assert total.bite_rate("kill") == 0.75
-    assert total.bite_rate("pause") is None
+    assert total.effective_fraction("kill") == 0.75
+    assert total.effective_fraction("pause") is None
 
 
 def test_recovery_leaves_out_time_without_requests() -> None:

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from checkers.options import READ
+from checkers.options import BUDGETS, declared
+from checkers.registry import BUILT_IN
 from harness.storage.provenance import options_entry, recorded_options
 from tests.command_line import refused
 from tests.text import mentions
@@ -108,8 +109,8 @@ def test_a_checker_of_the_test_itself_is_not_called_unknown(call):
 @pytest.mark.nightly
 @pytest.mark.usefixtures("raft_run")
 def test_an_enormous_time_limit_gives_a_verdict(call):
-    for checker, options in READ.items():
-        for option in options:
+    for checker in BUILT_IN:
+        for option in sorted(declared([checker]).keys() - BUDGETS):
             if option.endswith("_s"):
                 called = call("check", str(RUN), "--checker", checker, "--option", f"{option}=1e300")
                 assert "verdict: " in called.out, (checker, option, called.err)

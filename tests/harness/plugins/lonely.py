@@ -8,15 +8,16 @@ from contextlib import asynccontextmanager
 from nemeses.draws import Draws
 from nemeses.family import Effect, Family, Shape, linger
 from nemeses.fault import Fault
+from nemeses.links import Between
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.types.partition import between, others
+from nemeses.types.partition import others
 
 
 @asynccontextmanager
 async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
     side = await resolve(fault.target, port, stream)
-    links = list(between(side.nodes, others(port.nodes, side.nodes)))
+    links = list(Between(side.nodes, others(port.nodes, side.nodes)))
     since, before = port.now(), port.links()
     refused = sum(before[link].refused for link in links if link in before)
     effect = Effect(list(side.nodes), {"shape": fault.shape})

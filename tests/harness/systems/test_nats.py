@@ -53,7 +53,7 @@ async def connected(answers: Answers):
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     door = server.sockets[0].getsockname()[:2]
-    client = NatsClient(Place("n0", {"n0": "127.0.0.1"}, Path(), {}, doors={"n0": {PORT: door}}))
+    client = NatsClient(Place("n0", {"n0": "127.0.0.1"}, Path(), {}, endpoints={"n0": {PORT: door}}))
     try:
         async with asyncio.timeout(10):
             yield client, accepted
