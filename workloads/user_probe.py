@@ -1,8 +1,9 @@
-"""The probe of a workload file, whose requests only the file's function ``request`` can make."""
+"""The probes of users' workloads, whose requests only their own code can make."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import count, islice
 
 from checkers.operations import Operation
@@ -46,6 +47,24 @@ class _Attempts:
             if error.definite and error.code == CONFLICT:
                 self._conflicted = request
             raise
+
+
+def repeating(operations: Sequence[Operation]) -> list[Step]:
+    """Return the steps for a ``Workload`` without a probe. They repeat the run's requests, the last failures first."""
+    chosen: list[Step] = []
+    for f in sorted({done.f for done in operations}):
+        own = [done for done in operations if done.f == f]
+        chosen += steps(partial(_repeated, sorted(reversed(own), key=_was_served)), own)
+    return chosen
+
+
+def _was_served(done: Operation) -> bool:
+    return done.type == "ok" or (done.completion is not None and error_code(done.completion.error) in ANSWERS)
+
+
+def _repeated(operations: Sequence[Operation], _stream: Draws, number: int) -> Spec:
+    done = operations[number % len(operations)]
+    return done.f, done.key, done.invoke.value
 
 
 def steps(next_request: NextRequest, operations: Sequence[Operation]) -> list[Step]:

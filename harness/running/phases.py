@@ -39,6 +39,7 @@ from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.self_checks import Attempts, Outcomes, raise_on, unhealed
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, Until
 from nodes.description import Translate
+from workloads import drivers
 
 SETUP_PROCESS = 1_000_000_000
 """The client that sends setup requests has this process number. Its requests are not recorded in the history."""
@@ -270,7 +271,7 @@ class _Run:
             )
         final_calls = None if self._driver_calls is None else self._driver_calls.final
         await self._functions.finish(final_calls)
-        if planned.workload.probe is not None and not self._online_checks.over():
+        if spec.workload != drivers.NAME and not self._online_checks.over():
             new_caller = caller_of(planned, cluster)
             await ProofOfService(planned, cluster, self._ledger, new_caller, self._triggers.unready).run()
         self._is_over = True

@@ -25,6 +25,7 @@ from harness.running.clients.caller import Caller
 from harness.running.ending.patience import Patience
 from harness.running.ending.quiet_period import has_unknown_members, remaining
 from harness.running.recording.history_checksums import Ledger
+from workloads import user_probe
 from workloads.generators import Draws
 from workloads.port import CallError, CallTimeoutError
 from workloads.probes import Step
@@ -105,8 +106,7 @@ class ProofOfService:
 
     def _steps(self) -> list[Step]:
         """Return the steps for the operations that the run has sent, except those that the system does not know."""
-        probe = self._planned.workload.probe
-        assert probe is not None
+        probe = self._planned.workload.probe or user_probe.repeating
         try:
             sent = operations(self._ledger.ops)
         except MalformedHistoryError:  # The run's self-check reports that.

@@ -7,7 +7,7 @@ import splitbrain
 from checkers.history import read
 from splitbrain import Message, Record, Reply, Request, Roles, Start, System, Trace, builder, error
 from tests.text import mentions
-from workloads import registry
+from workloads import list_append, registry
 
 SECOND = 10**9
 LISTS = {}
@@ -143,6 +143,14 @@ def test_final_reads_that_meet_an_election_are_repeated(run):
 def test_listed_operations_are_followed_by_the_probe_too(run):
     append = {"at_us": 0, "client": 0, "f": "txn", "value": [["append", 0, 1]]}
     assert progress(run("conflicts", operations=[append])).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("defect", "verdict"), [("", "valid"), ("conflicts", "invalid"), ("key", "invalid")])
+def test_a_workload_object_without_a_probe_repeats_its_requests(run, monkeypatch, defect, verdict):
+    monkeypatch.setattr(list_append.WORKLOAD, "probe", None)
+    outcome = run(defect)
+    assert progress(outcome).verdict == verdict
+    assert any(op.f == "probe" for op in history(outcome))
 
 
 def test_every_workload_has_a_probe():
