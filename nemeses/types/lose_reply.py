@@ -43,6 +43,7 @@ REQUEST_BYTES, HEAD_BYTES = 4096, 64
 """how much of a request a pattern is matched against, and how much of it decides its kind"""
 IDLE = "no reply was dropped: the server must be named first, and it must get requests during the fault"
 
+_TLS_RECORD = re.compile(rb"[\x14-\x17]\x03[\x00-\x04]")
 _WORD = re.compile(rb"[A-Za-z_]{4,}")
 _COMMAND = re.compile(rb"\b[A-Z]{3,}\b")
 _ANY_CASE = re.compile(
@@ -69,7 +70,12 @@ class Exchange:
 
     @property
     def head(self) -> bytes:
-        """The start of the request, without a binary header of a type and a length, such as PostgreSQL's."""
+        """The start of the request, without a binary header of a type and a length, such as PostgreSQL's.
+
+        It is empty with TLS, whose ciphertext has letters only by chance.
+        """
+        if _TLS_RECORD.match(self.request):
+            return b""
         start = 5 if self.request[1:3] == b"\0\0" else 0
         return self.request[start : start + HEAD_BYTES]
 
@@ -217,8 +223,6 @@ FAMILY = Family(
         "`lose-reply:SERVER/CLIENT` names the connections, and the client `clients` stands "
         "for Splitbrain's own. Rare kinds of reply are preferred. The option `reply_pattern` limits the fault to "
         "requests or replies that match a regular expression. If third-party nodes run as processes, a client's "
-        "`host` is a proxy on the loopback interface. It forwards the node's declared TCP ports, and those at which "
-        "the node listens once the cluster has formed. `setup`, `repair`, `ready` and `leads` get the node's own "
-        "address."
+        "`host` is the node's own address, and the replies to `ready` and `leads` arrive."
     ),
 )

@@ -72,3 +72,9 @@ def test_the_record_has_commands_but_not_their_arguments() -> None:
 )
 def test_a_command_in_lower_case_is_named(request_: bytes, command: str) -> None:
     assert set(dropped([request_] * 50)[1].commands) == {command}
+
+
+def test_letters_in_ciphertext_are_no_command() -> None:
+    positions, loss = dropped([b"\x17\x03\x03\x00\x20\x9f KBV \xe1\x07"] * 50)
+    assert positions
+    assert not loss.commands

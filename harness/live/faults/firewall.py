@@ -128,6 +128,10 @@ class Firewall:
                 now.update(counts)
             return now
 
+    async def run(self, script: str, nodes: Container[str]) -> dict[str, str]:
+        """Run a script in the network of each of these nodes that has one now, and return its outputs."""
+        return await self._everywhere({node: script for node in self.remotes if node in nodes})
+
     def _wanted(self) -> dict[str, list[str]]:
         cut = {link for links in self._cuts.values() for link in links if link[0] in self._addresses}
         return {node: sorted(src for src, dst in cut if dst == node) for node in self._in_force}

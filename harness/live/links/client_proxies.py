@@ -47,13 +47,9 @@ class _Silence(NamedTuple):
 
 
 class ClientProxies:
-    """One listener for each port of a node that clients ask for. It stays the same while the node restarts.
+    """One listener for each port of a node that clients ask for. It stays the same while the node restarts."""
 
-    ``hosts`` gives nodes a loopback address of their own. Their listeners then keep the port's number if it is free.
-    """
-
-    def __init__(self, dial: Dial, hosts: Mapping[str, str] | None = None) -> None:
-        self._hosts = hosts or {}
+    def __init__(self, dial: Dial) -> None:
         self.losses: list[ReplyLoss] = []
         self._dial = dial
         self._loop = asyncio.get_running_loop()
@@ -69,7 +65,7 @@ class ClientProxies:
         """Return where to connect in order to reach ``port`` of ``node``. Any thread may call this."""
         with self._lock:
             if (node, port) not in self._listeners:
-                listener = self._listeners[node, port] = self._bind(node, port)
+                listener = self._listeners[node, port] = socket.create_server((HOST, 0), backlog=BACKLOG)
                 asyncio.run_coroutine_threadsafe(self._listen(listener, node, port), self._loop)
             address: tuple[str, int] = self._listeners[node, port].getsockname()
             return address
@@ -104,12 +100,6 @@ class ClientProxies:
             listener.close()
         for writer in self._writers:
             _reset(writer)
-
-    def _bind(self, node: str, port: int) -> socket.socket:
-        if node in self._hosts:
-            with suppress(OSError):  # another program may listen at this port of every address
-                return socket.create_server((self._hosts[node], port), backlog=BACKLOG)
-        return socket.create_server((HOST, 0), backlog=BACKLOG)
 
     async def _listen(self, listener: socket.socket, node: str, port: int) -> None:
         self._servers.append(await asyncio.start_server(partial(self._serve, node, port), sock=listener))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import struct
 import time
+from collections.abc import Callable, Collection
 from typing import NamedTuple
 
 from nemeses.port import Link
@@ -69,6 +70,10 @@ class LostReplies:
 
     def __init__(self) -> None:
         self.losses: list[ReplyLoss] = []
+        self.listening: dict[str, Collection[int]] = {}
+        """node -> the ports at which it listened when the latest loss began"""
+        self.is_spared: Callable[[Link], bool] = lambda _: False
+        """says whether the replies on a link must arrive for now"""
         self._connections: dict[frozenset[End], _Connection] = {}
 
     def remove(self, loss: ReplyLoss) -> None:
@@ -93,17 +98,23 @@ class LostReplies:
             return None
         is_new = not exchange.is_answered or now - connection.replied_at > PUSH_S
         exchange.is_answered, connection.replied_at = True, now
-        if not (is_new and any(loss.drops(exchange, segment.data) for loss in self.losses)):
+        if not is_new or self.is_spared(link):
+            return None
+        if not any(loss.drops(exchange, segment.data) for loss in self.losses):
             return None
         connection.is_reset = True
         return [(link, reset(segment.source, segment.target, segment.seq)), back]
 
     def _connection(self, link: Link, segment: Segment) -> _Connection:
-        """Find a segment's connection. If it was opened before the fault, the lower port is taken for the server."""
+        """Find a segment's connection. If it was opened before the fault, the server is the end that listens."""
         ends = frozenset((segment.source, segment.target))
         opens = segment.flags & (SYN | ACK) == SYN
         if opens or ends not in self._connections:
-            to_server = opens or segment.target[1] < segment.source[1]
+            to_server = opens or self._rank(link[1], segment.target) < self._rank(link[0], segment.source)
             server = (segment.target, link[::-1]) if to_server else (segment.source, link)
             self._connections[ends] = _Connection(*server)
         return self._connections[ends]
+
+    def _rank(self, node: str, end: End) -> tuple[bool, int]:
+        """Sort a server before its client. The lower port decides if the server has stopped listening."""
+        return end[1] not in self.listening.get(node, ()), end[1]

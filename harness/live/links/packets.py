@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import combinations
 from pathlib import Path
 
 from harness.errors import UsageError
@@ -28,6 +29,7 @@ from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules, arrivals, damaged
 from harness.live.privileges import is_privileged
 from harness.planning.random_streams import Streams
+from nemeses.types.lose_reply import CLIENTS
 
 DEVICE = "splitbrain0"
 TUN = Path("/dev/net/tun")
@@ -55,13 +57,20 @@ class Packets(Wires):
     """A user-space packet forwarder that applies link faults between the nodes' TUN devices.
 
     ``space(node)`` returns the path of a node's network namespace. If the base ``latency`` is non-zero, all
-    packets are forwarded here, not only those on faulty links.
+    packets between nodes are forwarded here, not only those on faulty links. ``addresses`` and ``space`` may also
+    know ``CLIENTS``, whose replies can then be lost. Each network gets a device with the name ``device``.
     """
 
     def __init__(
-        self, addresses: Mapping[str, str], space: Callable[[str], str], streams: Streams, latency: Latency
+        self,
+        addresses: Mapping[str, str],
+        space: Callable[[str], str],
+        streams: Streams,
+        latency: Latency,
+        device: str = DEVICE,
     ) -> None:
         super().__init__(streams)
+        self._device = device
         self._addresses = addresses
         self._names = {bytes(map(int, at.split("."))): name for name, at in addresses.items()}
         self._space = space
@@ -83,20 +92,19 @@ class Packets(Wires):
             wanted |= {frozenset(link) for loss in self.replies.losses for link in loss.links}
             wanted = {pair for pair in wanted if pair <= self._addresses.keys()}
             if self._latency.mean_us:
-                wanted = {frozenset((a, b)) for a in self._addresses for b in self._addresses if a != b}
+                wanted |= set(map(frozenset, combinations(self._addresses.keys() - {CLIENTS}, 2)))
             lines: dict[str, list[str]] = {}
             for pair in wanted ^ self._diverted:
                 for node in pair:
                     (peer,) = pair - {node}
                     for own, at in self._routes(node, peer):
-                        change = (
-                            f"replace {at}/32 dev {DEVICE} src {own}" if pair in wanted else f"del {at}/32"
-                        )
+                        divert = f"replace {at}/32 dev {self._device} src {own}"
+                        change = divert if pair in wanted else f"del {at}/32"
                         lines.setdefault(node, []).append(f"route {change}")
             for node, text in lines.items():
                 if node not in self._senders:
                     self._senders[node] = await self._open(node)
-                    text.insert(0, f"link set {DEVICE} up")
+                    text.insert(0, f"link set {self._device} up")
             self._diverted = wanted
             await asyncio.gather(*(asyncio.to_thread(self._ip, node, text) for node, text in lines.items()))
 
@@ -122,7 +130,8 @@ class Packets(Wires):
         try:
             with inside(space):
                 device = os.open(TUN, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
-                fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
+                request = struct.pack("16sH22x", self._device.encode(), IFF_TUN | IFF_NO_PI)
+                fcntl.ioctl(device, TUNSETIFF, request)
         except OSError as e:
             raise UsageError(
                 f"link faults: cannot create a TUN device in the network namespace of {node}: {e}"
@@ -157,7 +166,8 @@ class Packets(Wires):
 
     def _carry(self, wire: Wire, packet: bytes) -> None:
         now_us = int(time.monotonic() * US)
-        delay, copies, corrupt = apply_rules(wire, self._latency.draw(wire.stream), len(packet), now_us)
+        latency_us = 0 if CLIENTS in (wire.src, wire.dst) else self._latency.draw(wire.stream)
+        delay, copies, corrupt = apply_rules(wire, latency_us, len(packet), now_us)
         if corrupt and len(packet) > HEADER:
             packet = damaged(wire, packet, HEADER)
         for after in arrivals(wire, delay, copies):

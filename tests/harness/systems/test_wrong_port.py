@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import socket
 from collections.abc import Iterator
 from contextvars import Context
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.live.links.client_proxies import HOST, ClientProxies
+from harness.live.links.client_proxies import HOST
 from harness.systems.http_client import HttpClient
 from harness.systems.port import UNSERVED, RefusedError, UnusableClientError, blame
 from harness.systems.wrong_port import Endpoint, PortCheck
@@ -78,22 +77,6 @@ def test_a_refused_hook_is_blamed_with_a_public_class(refusing):
     with pytest.raises(RefusedError) as raised:
         Context().run(HttpClient(*refusing).get, "/")  # like a hook, it knows of no earlier request
     assert "raised ConnectionError" in blame("leads", raised.value)
-
-
-def test_a_proxy_keeps_the_port_unless_it_is_taken(listening):
-    taken_host, port = listening
-
-    async def endpoints() -> list[Endpoint]:
-        hosts = {"free": "127.0.0.2", "taken": taken_host}
-        proxies = ClientProxies(asyncio.open_connection, hosts)
-        found = [proxies.endpoint(node, port) for node in hosts]
-        await asyncio.sleep(0.01)
-        proxies.close()
-        return found
-
-    free, taken = asyncio.run(endpoints())
-    assert free == ("127.0.0.2", port)
-    assert taken[1] != port
 
 
 @pytest.mark.needs("tun")
