@@ -1,38 +1,39 @@
-"""Encoding detection for text files: UTF-8, UTF-16 and UTF-32."""
+"""Turns a file's bytes into text. Text is UTF-8, with or without a byte order mark."""
 
 from __future__ import annotations
 
 import codecs
+from collections.abc import Iterable, Iterator
 
-MARKS = {
-    codecs.BOM_UTF8: "utf-8",
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-}
-"""byte order mark -> encoding. The first fit decides, so UTF-32 comes first: its LE mark begins with UTF-16's."""
+from splitbrain_io.errors import UsageError, one_line
 
 
-def encoding_of(head: bytes) -> tuple[str, int]:
-    """Detect the encoding from a file's first bytes. Return it with the length of the byte order mark.
+class NotTextError(UsageError):
+    """A file is binary, or has another encoding than UTF-8."""
 
-    Without a mark, UTF-16 is recognized by the zero bytes in the first two characters, which are assumed to be ASCII.
+
+def as_text(data: bytes, source: object = "") -> str:
+    """Decode the content of the file ``source``. Raises NotTextError."""
+    return "".join(decoded([data], source))
+
+
+def decoded(pieces: Iterable[bytes], source: object) -> Iterator[str]:
+    """Decode the file ``source`` piece by piece. Raises NotTextError.
+
+    No text has a zero byte. That also rejects UTF-16 without a mark, which can be valid as UTF-8.
     """
-    for mark, encoding in MARKS.items():
-        if head.startswith(mark):
-            return encoding, len(mark)
-    zeros = [place for place, byte in enumerate(head[:4]) if not byte]
-    return "utf-16-le" if zeros == [1, 3] else "utf-16-be" if zeros == [0, 2] else "utf-8", 0
+    line = 1
+    try:
+        for text in codecs.iterdecode(pieces, "utf-8-sig"):
+            if "\0" in text:
+                raise _not_text(source, line + text.count("\n", 0, text.index("\0")))
+            yield text
+            line += text.count("\n")
+    except UnicodeDecodeError as e:
+        raise _not_text(source, line + e.object.count(b"\n", 0, e.start)) from e
 
 
-def as_text(data: bytes) -> str:
-    """Decode a file without its byte order mark. Invalid bytes become replacement characters."""
-    encoding, start = encoding_of(data)
-    return data[start:].decode(encoding, "replace")
-
-
-def as_utf8(data: bytes) -> bytes:
-    """Return a text in UTF-8 without a byte order mark. Raises UnicodeDecodeError for invalid UTF-16 or UTF-32."""
-    encoding, start = encoding_of(data)
-    return data[start:] if encoding == "utf-8" else data[start:].decode(encoding).encode()
+def _not_text(source: object, line: int) -> NotTextError:
+    return NotTextError(
+        f"{one_line(str(source))}:{line}: not UTF-8 text; save the file with the encoding UTF-8"
+    )

@@ -9,7 +9,7 @@ import yaml
 
 from splitbrain_io import strict_yaml
 from splitbrain_io.errors import UsageError, one_line, refused_file
-from splitbrain_io.text_files import as_utf8
+from splitbrain_io.text_files import as_text
 
 FILE_BYTES_MAX = 16 << 20
 """Size limit for campaign and run files. They are handwritten, so a larger file was passed by mistake."""
@@ -28,11 +28,7 @@ def read_text(path: Path, what: str) -> str:
         raise UsageError(one_line(f"{path}: invalid file name: {e}")) from e
     if len(data) > FILE_BYTES_MAX:
         raise UsageError(f"{path}: larger than {FILE_BYTES_MAX >> 20} MiB; expected {what}")
-    try:
-        return as_utf8(data).decode()
-    except UnicodeDecodeError as e:
-        line = data.count(b"\n", 0, e.start) + 1
-        raise UsageError(f"{path}:{line}: not UTF-8 text; expected {what}") from e
+    return as_text(data, path)
 
 
 def load_yaml(path: Path, what: str) -> Any:

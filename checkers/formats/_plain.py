@@ -1,7 +1,7 @@
-"""Prepares input for the readers: decompresses it, converts it to UTF-8, and strips console colours and timestamps.
+"""Prepares input for the readers: decompresses it, checks that it is text, and strips what a console has added.
 
-Histories come through pipes, as archives, from PowerShell (UTF-16) and from the consoles of continuous integration.
-Such input is converted into a temporary copy.
+Histories come through pipes, as archives, and from the consoles of continuous integration. Such input is converted
+into a temporary copy.
 """
 
 from __future__ import annotations
@@ -10,49 +10,46 @@ import bz2
 import gzip
 import io
 import lzma
-import mmap
-import os
 import re
 import sys
 import tempfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any, BinaryIO
 
-from checkers.formats._errors import fail_at
 from checkers.formats._input import OP_BYTES_MAX, PIECE_BYTES, unmarked
 from checkers.history import MalformedHistoryError
-from splitbrain_io.text_files import as_utf8, encoding_of
+from splitbrain_io.text_files import NotTextError, decoded
 
 DECOMPRESSORS: dict[bytes, Callable[[BinaryIO], Any]] = {
     b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),
     b"BZh": bz2.BZ2File,
     b"\xfd7zXZ\x00": lzma.LZMAFile,
+    b"\x28\xb5\x2f\xfd": zstd.ZstdFile,
 }
 """Maps the magic bytes of a compression format to a function that opens such a file."""
 ZIP = b"PK\x03\x04"
-UNSUPPORTED_ARCHIVES = {b"\x28\xb5\x2f\xfd": "Zstandard", b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
+UNSUPPORTED_ARCHIVES = {b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
 COLUMNS = "meta.npy"
 """A member of every columnar history. Those are zip archives that stay as they are; others are unpacked."""
 STDIN = Path("/dev/stdin")
-LAYERS_MAX = 3
-"""how many archives may be nested"""
 HEAD_BYTES = 512
 TAR_AT, TAR = 257, b"ustar"
 COLOUR = re.compile(rb"\x1b\[[0-9;]*[A-Za-z]")
 STAMP = re.compile(rb"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d+Z(?: \d\d[OE][ +]| )", re.MULTILINE)
 """the timestamps that GitHub, GitLab and ``docker logs -t`` put before each line"""
-DAMAGED = (EOFError, gzip.BadGzipFile, lzma.LZMAError, zlib.error, zipfile.BadZipFile)
+DAMAGED = (EOFError, gzip.BadGzipFile, lzma.LZMAError, zlib.error, zstd.ZstdError, zipfile.BadZipFile)
 
 
 @contextmanager
 def plain(path: Path) -> Iterator[Path]:
-    """Yield the file itself if it is plain text, else an unpacked copy in UTF-8, which is deleted at the end.
+    """Yield the file itself if it is plain text, else an unpacked copy, which is deleted at the end.
 
-    Raises OSError, and MalformedHistoryError for an archive that does not hold exactly one file.
+    Raises OSError, and MalformedHistoryError if the file, or the only one in an archive, is not UTF-8 text.
     """
     with tempfile.TemporaryDirectory(prefix="splitbrain-") as scratch:
         yield _plain(path, Path(scratch))
@@ -65,11 +62,8 @@ def _plain(path: Path, scratch: Path) -> Path:
     elif path.exists() and not path.is_file() and not path.is_dir():  # a pipe can be read once only
         with path.open("rb") as pipe:
             found = _copy(pipe, scratch, path)
-    for _ in range(LAYERS_MAX):
-        with found.open("rb") as file:
-            opener = _opener(file, path)
-            if opener is None:
-                break
+    with found.open("rb") as file:
+        if opener := _opener(file, path):
             try:
                 with opener(file) as inner:
                     found = _copy(inner, scratch, path)
@@ -77,7 +71,12 @@ def _plain(path: Path, scratch: Path) -> Path:
                 raise MalformedHistoryError(
                     f"{path}: the compressed file is corrupt or truncated: {e}"
                 ) from e
-    return _recoded(found, path, scratch)
+    with found.open("rb") as file:
+        if _opener(file, path):
+            raise MalformedHistoryError(f"{path}: this is an archive within an archive; unpack it first")
+        if file.peek().startswith(ZIP[:2]) or not _is_from_console(file, path):
+            return found
+    return _copy(io.BytesIO(_as_printed(found.read_bytes())), scratch, path)
 
 
 def _copy(source: IO[bytes], scratch: Path, path: Path) -> Path:
@@ -90,7 +89,7 @@ def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
     """Yield a file's content. Raises MalformedHistoryError once a line, or a list's op, exceeds ``OP_BYTES_MAX``."""
     piece = source.read(PIECE_BYTES)
     is_binary = piece.startswith((ZIP, *DECOMPRESSORS))
-    is_list = unmarked(piece).replace(b"\0", b"").lstrip(b" \t\r\n\xff\xfe")[:1] in b"[{(;#"
+    is_list = unmarked(piece).lstrip()[:1] in b"[{(;#"
     ends = (b"\n", b"\r", b"}") if is_list else (b"\n", b"\r")
     length = 0
     while piece:
@@ -124,32 +123,17 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     return lambda archive: zipfile.ZipFile(archive).open(members[0])
 
 
-def _recoded(found: Path, path: Path, scratch: Path) -> Path:
-    """Return the file in UTF-8, without colours and timestamps."""
-    with found.open("rb") as file:
-        head = file.read(HEAD_BYTES)
-        is_wide = encoding_of(head)[0] != "utf-8"
-        # early Macs and some spreadsheets end lines with a carriage return alone; it is replaced below
-        has_cr_endings = b"\r" in head and b"\n" not in head
-        stamped = STAMP.match(unmarked(head)) is not None
-        if not is_wide and (
-            head.startswith(ZIP[:2]) or not (has_cr_endings or stamped or _has_colours(file))
-        ):
-            return found
-        file.seek(0)
-        text = b"".join(_pieces(file, path))
+def _is_from_console(file: BinaryIO, path: Path) -> bool:
+    """Return whether a text has colours, timestamps or no line feeds. Raises MalformedHistoryError if not UTF-8."""
+    head = unmarked(file.peek())
     try:
-        text = COLOUR.sub(b"", as_utf8(text))
-    except UnicodeDecodeError as e:
-        fail_at(path, 1, f"the file appears to be UTF-16, but cannot be decoded: {e.reason}")
-    if has_cr_endings:
-        text = text.replace(b"\r", b"\n")
-    return _copy(io.BytesIO(STAMP.sub(b"", text) if STAMP.match(text) else text), scratch, path)
+        escapes = sum("\x1b" in text for text in decoded(iter(lambda: file.read(PIECE_BYTES), b""), path))
+    except NotTextError as e:
+        raise MalformedHistoryError(str(e)) from e
+    return bool(escapes or STAMP.match(head) or (b"\r" in head and b"\n" not in head))
 
 
-def _has_colours(file: BinaryIO) -> bool:
-    """Return whether the file has a terminal's escape sequences anywhere."""
-    if not os.fstat(file.fileno()).st_size:
-        return False
-    with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as text:
-        return text.find(b"\x1b[") >= 0
+def _as_printed(text: bytes) -> bytes:
+    """Return a text as its program wrote it: without colours and timestamps, and with line feeds."""
+    text = re.sub(rb"\r\n?", b"\n", COLOUR.sub(b"", unmarked(text)))
+    return STAMP.sub(b"", text) if STAMP.match(text) else text

@@ -48,7 +48,7 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
                 elif line.strip():
                     yield number, _form(line, fields)
                 number += 1
-        except (NotAnOpError, UnicodeDecodeError) as e:
+        except NotAnOpError as e:
             raise MalformedHistoryError(f"{path}:{number}:1: {e}") from e
 
 

@@ -26,7 +26,7 @@ from checkers.columns import History
 from checkers.formats._errors import ambiguous, fail_at
 from checkers.formats._fields import Fields, NotAnOpError, is_time
 from checkers.formats._forms import take
-from checkers.formats._input import COMMENT, OP_BYTES_MAX, PIECE_BYTES
+from checkers.formats._input import COMMENT, OP_BYTES_MAX
 from checkers.formats._rows import Rows
 from checkers.formats._vocabulary import FIELDS
 from checkers.history import MalformedHistoryError
@@ -96,7 +96,7 @@ def _is_marked(row: Sequence[str]) -> bool:
 def _rows(path: Path, fields: Fields) -> Iterator[tuple[int, list[str]]]:
     """Yield the names of the columns and then the rows, each with its line. Raises MalformedHistoryError."""
     csv.field_size_limit(OP_BYTES_MAX)
-    with path.open("rb") as raw, io.TextIOWrapper(raw, _encoding(path), newline="") as file:
+    with path.open("rb") as raw, io.TextIOWrapper(raw, "utf-8-sig", newline="") as file:
         line, widths, last = 1, set[int](), (0, 0)
         try:
             skipped, separator, names = _start(list(islice(limited_lines(file), HEADER_ROWS)), fields)
@@ -113,20 +113,12 @@ def _rows(path: Path, fields: Fields) -> Iterator[tuple[int, list[str]]]:
                 line = table.line_num + 1
         except (csv.Error, NotAnOpError) as e:
             fail_at(path, line, str(e))
-        except UnicodeDecodeError as e:
-            fail_at(path, line, f"neither UTF-8 nor Windows-1252 text: {e.reason}; save it as UTF-8")
         # Some writers leave out empty cells at the end of a row. Then earlier rows are as short.
         raw.seek(-1, io.SEEK_END)
         usual = min if raw.read() in b"\r\n" else max
         if 2 < last[1] < usual(widths - {0, 1, 2}, default=len(names)):
             what = f"the last row has {last[1]} of {len(names)} cells, so the file may be truncated"
             fail_at(path, last[0], f"{what}; delete the row, or add the separators of its empty cells")
-
-
-def _encoding(path: Path) -> str:
-    """Choose Windows-1252 if no UTF-8 sequence occurs. It also keeps the names of another code page distinct."""
-    with path.open(encoding="utf-8", errors="ignore") as file:
-        return "cp1252" if all(map(str.isascii, iter(lambda: file.read(PIECE_BYTES), ""))) else "utf-8-sig"
 
 
 def limited_lines(file: TextIO) -> Iterator[str]:

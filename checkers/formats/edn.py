@@ -30,7 +30,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 def records(path: Path, _fields: Fields) -> Iterator[tuple[int, Any]]:
     """Yield each top-level form, or each item of a top-level list, with its number. Raises MalformedHistoryError."""
-    text = path.read_text("utf-8-sig", "replace")
+    text = path.read_text("utf-8-sig")
     try:
         forms = [item for form in parse(text) for item in (form if isinstance(form, list) else [form])]
     except EdnError as e:

@@ -77,10 +77,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
                     fail_at(path, number, f"{WRAPPED}; expected {EXPECTED} on one line")
                 after_op += number == after_op and not raw.strip()
                 continue
-            try:
-                line = raw.decode().rstrip("\r\n")
-            except UnicodeDecodeError as e:
-                fail_at(path, number, "not UTF-8 text", len(raw[: e.start].decode()) + 1)
+            line = raw.decode().rstrip("\r\n")
             found = (_BARE if bare else _LINE).fullmatch(line)
             if found is None:
                 if bare and error is None:

@@ -19,7 +19,7 @@ FORMATS = (formats.AUTO, *formats.NAMES)
 
 OTHER_TOOLS_FILES = ("history.edn", "history.txt", "jepsen.log", "operations.json")
 """histories in the folders of other tools: Jepsen, Maelstrom and etcd's tests; the first one that exists is read"""
-COMPRESSED = (".gz", ".bz2", ".xz", ".zip")
+COMPRESSED = (".gz", ".bz2", ".xz", ".zst", ".zip")
 ETCD_REPORT_GLOB = "client-*/*.json"
 """a folder with such files is a report of etcd's tests"""
 

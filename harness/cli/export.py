@@ -157,8 +157,8 @@ def _export_artifact(store: Store, others: list[Path], output: Path) -> int:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
     if artifact.foreign:
         require_store(store.root)
-    for path in artifact.unreadable:
-        say(printable(f"Left out {path}: it cannot be read."), "yellow")
+    for path, why in artifact.left_out.items():
+        say(printable(f"Left out {path}: {why}."), "yellow")
     say(f"artifact: {output}, with {artifact.copied:,} files; secrets were removed from {artifact.changed:,}")
     return 0
 

@@ -22,7 +22,7 @@ from harness.planning.spec import RunSpec
 from harness.storage import logs
 from harness.storage.launch import read_launches
 from harness.storage.provenance import local_objects, recorded_test
-from harness.storage.publishing import Publisher, fingerprints_of
+from harness.storage.publishing import NOT_TEXT, Publisher, fingerprints_of, is_scannable, scannable_lines
 from harness.storage.redaction import (
     COMMON,
     Redactor,
@@ -36,7 +36,6 @@ from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, file_sha256
 from harness.storage.user_files import UserFiles, absolute
 from harness.systems.compose.project import SUFFIXES
 from nemeses.phrases import mapping
-from splitbrain_io.text_files import as_text
 
 ARCHIVE, MARKDOWN, TOP = "reproduction.tar.gz", "issue.md", "reproduction"
 OLD_VERSION = "old"
@@ -93,7 +92,7 @@ class Archive:
         inside = [absolute(name) for name in self.programs if "/" in name and not name.startswith(sys.prefix)]
         self.links = {one: self._member(one) for one in inside if self._root in one.parents[:-2]}
         """the programs that the project expects within its directory, and their places in the archive"""
-        texts = {path: text for path, data in files.found.items() if (text := _decoded(data)) is not None}
+        texts = {path: data.decode() for path, data in files.found.items() if is_scannable(data)}
         described = run.folder / RUN_FILE
         records = _records(run.folder)
         excerpts = {node: _excerpt(path, failed_at) for node, path in logs.log_files(run.folder).items()}
@@ -223,15 +222,13 @@ class Archive:
 
     def _add_file(self, path: Path, data: bytes, text: str | None) -> None:
         name = self._name(path)
-        if text is None and any(self._with_dummies.find(as_text(data))):
-            self.files.left_out[path] = "it contains a secret"
-            return
         if text is None:
-            self.warnings.append(f"Check {name}: it is not text, and was copied as it is.")
-        elif (new := self._source(path, text)) != text:
+            self.files.left_out[path] = NOT_TEXT
+            return
+        if (new := self._source(path, text)) != text:
             data = new.encode()
             self.notes.append(f"Changed {name}: secrets became dummies, and local paths relative ones.")
-        if text is not None and self.redactor.paths(data.decode()) != data.decode():
+        if self.redactor.paths(data.decode()) != data.decode():
             self.warnings.append(f"Check {name}: an absolute path was kept.")
         self.members[self._member(path)] = data
         if os.access(path, os.X_OK):
@@ -299,14 +296,14 @@ class Archive:
             self.notes.append(
                 f"The log of {node} is long: only the {LOG_BYTES >> 20} MB {where} are included."
             )
-        return text
+        return scannable_lines(text)
 
 
 def _excerpt(path: Path, failed_at: int | None) -> _Excerpt:
     part = logs.part_around(path, failed_at, LOG_BYTES)
     with path.open("rb") as file:
         file.seek(part.start)
-        text = file.read(len(part)).decode(errors="replace")
+        text = file.read(len(part)).decode(errors="surrogateescape")
         return _Excerpt(text, is_preceded=bool(part.start), is_followed=bool(file.read(1)))
 
 
@@ -314,12 +311,6 @@ def _records(folder: Path) -> dict[str, str]:
     """Return a run's JSON files by their names."""
     paths = (folder / name for name in (*DROPPED, RESULTS_FILE))
     return {path.name: path.read_text("utf-8", errors="replace") for path in paths if path.is_file()}
-
-
-def _decoded(data: bytes) -> str | None:
-    with suppress(UnicodeDecodeError):
-        return None if b"\0" in data else data.decode()
-    return None
 
 
 def _with_path(text: str, old: Path, new: str) -> str:

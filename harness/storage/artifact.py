@@ -22,13 +22,14 @@ from harness.storage.fingerprints import FINGERPRINTS_FILE, Fingerprints
 from harness.storage.gate_sources import SOURCES_FILE, File, Sources, blob_id, read_sources
 from harness.storage.local_secrets import local_secrets
 from harness.storage.marker import foreign_entry, marked_root
-from harness.storage.publishing import Publisher
+from harness.storage.publishing import NOT_TEXT, Publisher, is_scannable, scannable_lines
 from harness.storage.redaction import Redactor, is_private_file
 from harness.storage.store import DEFAULT_STORE, DROPPED, RUN_FILE, file_sha256
 from harness.storage.supplied_secrets import REDACTED_FILE, Redacted
 
 REJECTED_NAME = re.compile(r'^\.|[":<>|*?\r\n]')
 """hidden files, and the names that GitHub rejects"""
+UNREADABLE = "it cannot be read"
 NODE_DIRECTORIES = ("data", "limbo", "clock")
 
 
@@ -38,9 +39,11 @@ class Artifact:
     def __init__(self, root: Path, others: Sequence[Path]) -> None:
         self.foreign = foreign_entry(root) if root.exists() else None
         """what shows that ``root`` is no store. Only the other files are then copied"""
-        self.unreadable: list[Path] = []
+        self.left_out: dict[Path, str] = {}
+        """the files that a user may miss, each with the reason"""
         self.copied = 0
         self.changed = 0
+        self._others = others
         self._directories = [marked_root(root) or root]  # a store within another has its fingerprints there
         place = _place(root, DEFAULT_STORE)
         self._places = {
@@ -64,12 +67,11 @@ class Artifact:
         for path in paths:
             if (text := self._text(path)) is not None:
                 self._copy(path, text, output / self._places[path])
-        self.unreadable = list(dict.fromkeys(self.unreadable))
 
     def _files(self, root: Path) -> Iterator[Path]:
         def note(error: OSError) -> None:
             if not isinstance(error, FileNotFoundError):
-                self.unreadable.append(Path(error.filename))
+                self.left_out[Path(error.filename)] = UNREADABLE
 
         for directory, directories, files in root.walk(on_error=note):
             self._directories += [directory] if FINGERPRINTS_FILE in files else []
@@ -87,9 +89,11 @@ class Artifact:
         try:
             data = path.read_bytes()
         except OSError:
-            self.unreadable.append(path)
+            self.left_out[path] = UNREADABLE
             return None
-        if b"\0" in data and path.suffix != ".log":
+        if path.suffix != ".log" and not is_scannable(data):
+            if path in self._others:
+                self.left_out[path] = NOT_TEXT
             return None
         text = data.decode(errors="surrogateescape")
         return _unfolded(text) if path.name == RUN_FILE else text
@@ -109,10 +113,10 @@ class Artifact:
         elif sources := _sources(path):
             new = json.dumps(msgspec.to_builtins(self._redacted_sources(sources)))
         else:
-            self.unreadable.append(path)
+            self.left_out[path] = UNREADABLE
             return
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_bytes(new.encode(errors="surrogateescape"))
+        target.write_bytes(scannable_lines(new).encode())
         self.copied += 1
         self.changed += new != text
         if path.name == RUN_FILE and not (path.parent / REDACTED_FILE).exists():
@@ -123,15 +127,17 @@ class Artifact:
         """Remove the secrets from the files that a gate has tested, and from its builds' commands."""
         changed, left_out = {}, []
         for name, file in sources.changed.items():
-            text = file.content.decode(errors="surrogateescape")
+            if not is_scannable(file.content):
+                left_out.append(name)
+                self.left_out[Path(name)] = NOT_TEXT
+                continue
+            text = file.content.decode()
             new = self._publisher.redacted(name, text, is_source=True)
             if new == text:
                 changed[name] = file
-            elif b"\0" in file.content:  # no variable could supply it
-                left_out.append(name)
             else:
                 blob = file.blob or blob_id(file.content, sources.base)
-                changed[name] = File(new.encode(errors="surrogateescape"), file.kind, blob)
+                changed[name] = File(new.encode(), file.kind, blob)
         builds = [
             msgspec.structs.replace(
                 recipe,

@@ -30,6 +30,7 @@ from harness.storage.redaction import (
     spelled_credentials,
 )
 from harness.storage.secret_scan import secrets_by_form
+from splitbrain_io.text_files import NotTextError, as_text
 
 RECORDS, PAGES, SETTINGS = (".json", ".jsonl"), (".html", ".xml"), (".yaml", ".yml")
 HAS_DIGESTS = re.compile(r".*[.-]lock(\.\w+)?|go\.(work\.)?sum|.*\.(crt|cer|pub|svg)")
@@ -43,6 +44,24 @@ PAGE_PART = re.compile(
 ATTRIBUTE = re.compile(r'(?<==")[^"]*(?=")')
 MARKDOWN_ESCAPE = re.compile(r"\\(?=[^\w\s]|_)|[\u200b-\u200d\u2060]")
 HEADER_LENGTH_BYTES = 4
+NOT_TEXT = "it is not UTF-8 text, so it cannot be scanned for secrets"
+UNDECODED = re.compile("[\0\udc80-\udcff]")
+"""what is left of bytes that are not text, after decoding with ``surrogateescape``"""
+
+
+def is_scannable(data: bytes) -> bool:
+    """Return whether the secrets in a file can be found. If not, it must not be published."""
+    try:
+        as_text(data)
+    except NotTextError:
+        return False
+    return True
+
+
+def scannable_lines(log: str) -> str:
+    """Replace the lines of a log that are not text. A node may write any bytes, and its other lines are evidence."""
+    omitted = f"splitbrain: a line was left out here: {NOT_TEXT}"
+    return "\n".join(omitted if UNDECODED.search(line) else line for line in log.split("\n"))
 
 
 def fingerprints_of(run: Path) -> Fingerprints:

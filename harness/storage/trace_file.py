@@ -13,7 +13,7 @@ from checkers.history import NEMESIS, Op
 from checkers.record import TraceEvent
 from harness.errors import UsageError, refused_file
 from nodes.description import LED, Roles
-from splitbrain_io.text_files import as_utf8
+from splitbrain_io.text_files import as_text
 
 BLOCK_BYTES = 1 << 18
 
@@ -54,17 +54,15 @@ class TraceFile:
 def load_trace(path: Path) -> list[TraceEvent]:
     """Read a whole trace from any file. Raises UsageError with file and line."""
     try:
-        lines = as_utf8(path.read_bytes()).splitlines()
+        lines = as_text(path.read_bytes(), path).encode().splitlines()
     except OSError as e:
         raise refused_file(path, e, "a trace in JSON Lines format") from e
-    except UnicodeDecodeError as e:
-        raise UsageError(f"{path}:1: not a text file; expected a trace in JSON Lines format") from e
     found: list[TraceEvent] = []
     for number, line in enumerate(lines, 1):
         try:
             if line.strip():
                 found.append(_decode(line))
-        except (msgspec.MsgspecError, UnicodeDecodeError) as e:
+        except msgspec.MsgspecError as e:
             raise UsageError(f"{path}:{number}: invalid trace event: {e}") from e
     return found
 

@@ -6,7 +6,6 @@ names a failure of the base, which does not expire.
 
 from __future__ import annotations
 
-import codecs
 import math
 import re
 from collections import Counter
@@ -16,6 +15,7 @@ from typing import NamedTuple
 from harness.errors import UsageError
 from harness.gating.answers import Finding
 from harness.gating.versions.change import Change
+from splitbrain_io.text_files import as_text
 
 FILE = "splitbrain-accepted.txt"
 LINE = re.compile(
@@ -60,10 +60,10 @@ def read_unexpired(change: Change) -> list[Acceptance]:
     if not file.is_file():
         return []
     # Lines are counted, so that a change can add a second copy of a line that the base already has.
-    copies_in_base = Counter(lines(change.before(file)))
+    copies_in_base = Counter(lines(change.before(file), f"{FILE} of the base"))
     copies_seen: Counter[str] = Counter()
     acceptances = []
-    for number, line in enumerate(lines(file.read_bytes()), 1):
+    for number, line in enumerate(lines(file.read_bytes(), FILE), 1):
         if not line or line.startswith("#"):
             continue
         copies_seen[line] += 1
@@ -94,11 +94,9 @@ def old_failures(acceptances: Iterable[Acceptance], protocol: str) -> set[str]:
     return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
 
 
-def lines(content: bytes) -> list[str]:
-    """Decode a text file in UTF-8 or UTF-16, and return its lines with single spaces between the words."""
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
-    return [" ".join(line.split()) for line in text.splitlines()]
+def lines(content: bytes, name: str) -> list[str]:
+    """Return the lines of a text file, with single spaces between the words. Raises UsageError."""
+    return [" ".join(line.split()) for line in as_text(content, f"gate: {name}").splitlines()]
 
 
 def accept(acceptances: Iterable[Acceptance], protocol: str, finding: Finding) -> None:

@@ -39,7 +39,7 @@ class ChangedFiles:
         # A sparse checkout lacks these only on the disk.
         absent = versions.absent_files(change.root)
         self.new |= {name: file for name, file in self.old.items() if change.root / name in absent}
-        lines = acceptance.lines(change.before(change.root / IGNORED_FILE))
+        lines = acceptance.lines(change.before(change.root / IGNORED_FILE), f"{IGNORED_FILE} of the base")
         paths = (line.removeprefix("./").strip("/") for line in lines if not line.startswith("#"))
         self._ignored = list(filter(None, paths))
         differing = list(filter(self._differs, sorted(self.old.keys() | self.new.keys())))

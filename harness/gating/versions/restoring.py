@@ -110,7 +110,7 @@ class _Restorer:
             self.say(f"using the files that the gate tested, not your working tree: {self._tree}")
         if self.sources.untracked:
             names = listing(self.sources.untracked, NAMES_MAX)
-            self.say(f"these files were not committed, so the replay has yours, if any: {names}")
+            self.say(f"the gate's record lacks these files, so the replay has yours, if any: {names}")
         places = {self.sources.root: str(root), self.sources.base_directory: str(self._base)}
         imports = Moves(places)
         start = root if self.sources.inside == "." else _inside(root, self.sources.inside)

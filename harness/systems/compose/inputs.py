@@ -12,11 +12,10 @@ from typing import Any
 import yaml
 
 from harness.systems.compose.project import Settings
-from splitbrain_io.text_files import as_text
 
 REFERENCE = re.compile(r"(?<!\$)(?:\$\$)*\$\{?([A-Za-z_]\w*)")
 ASSIGNMENT = re.compile(
-    r"""^[ \t]*(?:export )?([A-Za-z_][\w.-]*)[ \t]*[=:][ \t]*"""
+    r"""^[ \t\ufffd]*(?:export )?([A-Za-z_][\w.-]*)[ \t]*[=:][ \t]*"""
     r"""(?:"((?:\\.|[^"\\])*)"|'([^']*)'|(.*?)(?:[ \t]+#.*)?[ \t]*$)""",
     re.MULTILINE,
 )
@@ -54,8 +53,9 @@ def assignments(path: Path) -> dict[str, str]:
 
 
 def _text(path: Path) -> str:
+    """Return what is legible in a file. Its secrets must be found even if the rest is not text."""
     with suppress(OSError):
-        return as_text(path.read_bytes()).replace("\r\n", "\n")
+        return path.read_text("utf-8-sig", "replace").replace("\0", "")
     return ""
 
 

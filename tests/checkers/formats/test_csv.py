@@ -105,7 +105,7 @@ def test_a_malformed_table_is_rejected_with_its_position(
         read(tmp_path, TABLE.replace(old, new))
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "utf-8", "utf-8-sig"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_table_in_the_encodings_of_spreadsheets(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "h.csv").write_bytes(TABLE.replace("worker", "größe €").encode(encoding))
     assert formats.read(tmp_path / "h.csv")[2].process == "größe € 1"

@@ -164,7 +164,7 @@ def test_says_where_and_what(text: str, place: str, words: str, tmp_path: Path) 
 
 
 def test_bytes_that_are_no_text(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match=r"h:1:\d+: not UTF-8"):
+    with pytest.raises(MalformedHistoryError, match=r"h:1: not UTF-8"):
         read(tmp_path / "h", (OP % '"?"').encode().replace(b"?", b"\xff"))
 
 

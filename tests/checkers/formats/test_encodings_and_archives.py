@@ -1,4 +1,4 @@
-"""Files as people have them: compressed, through a pipe, from PowerShell, with a console's colours."""
+"""Files as people have them: compressed, through a pipe, with a console's colours."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import tarfile
 import threading
 import zipfile
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -53,9 +54,9 @@ WRAPPED: dict[str, Callable[[bytes], bytes]] = {
     "bzip2": bz2.compress,
     "xz": lzma.compress,
     "zip": lambda text: zipped(history=text),
-    "gzip in a zip": lambda text: zipped(history=gzip.compress(text)),
-    "PowerShell": lambda text: text.decode().encode("utf-16"),
-    "UTF-16, high byte first": lambda text: b"\xfe\xff" + text.decode().encode("utf-16-be"),
+    "Zstandard": zstd.compress,
+    "a byte order mark": lambda text: text.decode().encode("utf-8-sig"),
+    "carriage returns": lambda text: text.replace(b"\n", b"\r"),
     "a console of GitHub": lambda text: stamped(text, b" "),
     "a console of GitLab": lambda text: stamped(text, b" 00O "),
     "coloured": lambda text: text.replace(b"read", b"\x1b[01;31m\x1b[Kread\x1b[m"),
@@ -75,6 +76,22 @@ def test_is_read_as_if_it_were_plain(how: str, tmp_path: Path) -> None:
     ]
 
 
+def test_a_log_whose_colours_begin_late_is_read_whole(tmp_path: Path) -> None:
+    pair = b"INFO  jepsen.util - 0 :invoke :read nil\nINFO  jepsen.util - 0 :ok :read nil\n"
+    noise = b"INFO  jepsen.db - waiting\n" * 50_000
+    (tmp_path / "h").write_bytes(pair + noise + pair.replace(b"util", b"\x1b[32mutil\x1b[0m"))
+    assert len(formats.read(tmp_path / "h")) == 4
+
+
+def test_a_long_file_is_decoded_across_its_pieces(tmp_path: Path) -> None:
+    line = '{"type":"invoke","f":"write","process":0,"value":"%s"}\n' % ("€" * 1_000_000)
+    (tmp_path / "h").write_text(line, "utf-8")
+    assert formats.read(tmp_path / "h")[0].value == "€" * 1_000_000
+    (tmp_path / "h").write_bytes(line.encode() + b"\n\xe9\n")
+    with pytest.raises(MalformedHistoryError, match="h:3: not UTF-8"):
+        formats.read(tmp_path / "h")
+
+
 def test_a_pipe_is_read_from_its_beginning(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
@@ -88,7 +105,8 @@ REFUSED = {
     "a tar archive": (gzip.compress(tarred(LINES)), "this is an archive (tar); unpack it first"),
     "several files": (zipped(a=LINES, b=LINES), "this is an archive of 2 files; unpack it first"),
     "cut off": (gzip.compress(LINES)[:60], "the compressed file is corrupt or truncated"),
-    "unknown compression": (b"\x28\xb5\x2f\xfd" + LINES, "this is an archive (Zstandard); unpack it first"),
+    "unknown compression": (b"7z\xbc\xaf" + LINES, "this is an archive (7-Zip); unpack it first"),
+    "two layers": (zipped(history=gzip.compress(LINES)), "this is an archive within an archive"),
 }
 
 

@@ -25,7 +25,7 @@ FILES = sized(1_000, 10_000)
 MEMORY_MB_MAX = 300
 SAMPLES = samples()
 
-PLACE = re.compile(r"^\S+:\d+:\d+: \S[^\n]*$")
+PLACE = re.compile(r"^\S+:\d+(:\d+: \S|: not UTF-8)[^\n]*$")
 REFUSED = re.compile(r"^[^\n]+$")
 
 

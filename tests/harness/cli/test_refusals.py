@@ -174,7 +174,7 @@ FILES = [
     ("name: !!python/object/apply:os.system [echo]\n", ["invalid YAML"]),
     ("name: c\ndefaults: &a {options: *a}\n", ["c.yaml"]),
     ("name: c\n1: 2\n", ["not a string"]),
-    ("name: c\x00\n", ["invalid YAML"]),
+    ("name: c\x01\n", ["invalid YAML"]),
 ]
 
 

@@ -1,4 +1,4 @@
-"""Files that editors and PowerShell saved: as UTF-16, or with a byte order mark."""
+"""Files that editors and PowerShell saved: UTF-8 is read, with or without a byte order mark, and all else refused."""
 
 from __future__ import annotations
 
@@ -14,17 +14,13 @@ from harness.cli import main
 from harness.live.remote.hosts_file import read_hosts
 from tests.command_line import Call, refused
 
-ENCODINGS = ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
-
 SCHEDULE = "format: 1\nfaults:\n- {family: kill, shape: one, target: one, start_ms: 100, stop_ms: 300}\n"
 HISTORY = '{"index":0,"time":0,"process":0,"type":"invoke","f":"read","value":null}\n'
 HISTORY += '{"index":1,"time":1,"process":0,"type":"ok","f":"read","value":"é"}\n'
 TRACE = '{"index":0,"time":0,"node":"n0","kind":"deliver","data":{"value":1},"step":0,"hash":0}\n'
 
 
-@pytest.mark.nightly_except("utf-8-sig", "utf-16-le")
-@pytest.mark.parametrize("encoding", ENCODINGS)
-def test_every_text_is_read(encoding: str, call: Call) -> None:
+def test_every_text_may_have_a_byte_order_mark(call: Call) -> None:
     files = {
         "c.yaml": "name: c\ndefaults: {time_limit: 0}\n",
         "s.yaml": SCHEDULE,
@@ -33,7 +29,7 @@ def test_every_text_is_read(encoding: str, call: Call) -> None:
         "hosts.yaml": "hosts: [{name: n0, host: n0.example, user: é}]\n",
     }
     for name, text in files.items():
-        Path(name).write_bytes(text.encode(encoding))
+        Path(name).write_bytes(text.encode("utf-8-sig"))
     refused(call("run", "c.yaml"), "c.yaml: defaults.time_limit: expected")
     called = call("test", "--schedule", "s.yaml", "--time-limit", "0.5", "--nodes", "3")
     assert called.code in (0, 2), called
@@ -43,11 +39,24 @@ def test_every_text_is_read(encoding: str, call: Call) -> None:
     assert [host.user for host in read_hosts(Path("hosts.yaml")).hosts] == ["é"]
 
 
-def test_what_begins_as_utf_16_and_goes_on_otherwise(call: Call) -> None:
-    Path("c.yaml").write_bytes("name: c".encode("utf-16") + b"\x00\xd8")
-    refused(call("run", "c.yaml"), "c.yaml:1: not UTF-8", "campaign")
-    Path("h.edn").write_bytes("{:type :ok}".encode("utf-16") + b"\x00")
-    refused(call("check", "h.edn"), "h.edn:1:1: ", "UTF-16")
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"])
+@pytest.mark.parametrize(
+    ("command", "text"),
+    [
+        ("run file", "name: c\n# é\n"),
+        ("test --schedule file", "format: 1\n# é\n"),
+        ("check file", HISTORY),
+        ("check file", "process,type,f,value\n0,invoke,write,é\n"),
+        ("check file", '{:type :invoke, :f :read}\n{:type :ok, :f :read, :value "é"}\n'),
+        ("check h.jsonl --workload agreement --trace file", TRACE + TRACE.replace("n0", "é")),
+    ],
+    ids=["campaign", "schedule", "jsonl", "csv", "edn", "trace"],
+)
+def test_another_encoding_is_named_as_the_cause(encoding: str, command: str, text: str, call: Call) -> None:
+    Path("h.jsonl").write_text(HISTORY, "utf-8")
+    is_wide = encoding != "cp1252"
+    Path("file").write_bytes((text.replace("é", "e") if is_wide else text).encode(encoding))
+    refused(call(*command.split()), f"file:{1 if is_wide else 2}: not UTF-8", "encoding")
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "cp1252"])

@@ -132,6 +132,14 @@ def test_a_byte_order_mark_hides_no_variable(export, encoding):
     assert files["run/nodes/n0/stderr.log"] == "${FIRST} ${LAST}"
 
 
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_a_file_that_cannot_be_decoded_is_left_out(export, encoding, capsys):
+    files = export({"a.conf": "# größe\npassword = Inv3nted1\n".encode(encoding), "b.conf": "# größe\n"})
+    assert "project/a.conf" not in files
+    assert "project/b.conf" in files
+    assert "Left out a.conf" in capsys.readouterr().out
+
+
 def test_secrets_without_a_name_are_removed_without_a_connection(export, monkeypatch, capsys):
     monkeypatch.setattr(socket.socket, "connect", lambda *_: pytest.fail("the scan used the network"))
     key, random = "AKIA" + "MADEUP0NOTREAL00", "q8Zr1LmW0xYv7TbK3nHs9DfJ2cGp5AeU6oRi"

@@ -198,7 +198,7 @@ def test_secrets_of_a_node_are_found_wherever_they_are_quoted(call, run):
     command = ["kv", "--password", odd, f"{node}/data/cluster.key"]
     record_launch(node, command, environment={"API_TOKEN": SECRETS["variable"]})
     said = f"{odd} {SECRETS['key file']} {SECRETS['variable']} {SECRETS['log line']}"
-    (node / "stderr.log").write_bytes(b"\0\xff ERROR " + said.encode() + b"\n")
+    (node / "stderr.log").write_bytes(b"\0\xff\nERROR " + said.encode() + b"\n")
     *ops, last = map(json.loads, (run / "history.jsonl").read_text().splitlines())
     write(run, {"history.jsonl": "".join(f"{json.dumps(op)}\n" for op in (*ops, last | {"error": said}))})
     write(Path(), {"summary.md": f"## Failed\n\n{escaped(said)}\n"})
@@ -209,7 +209,7 @@ def test_secrets_of_a_node_are_found_wherever_they_are_quoted(call, run):
     artifact = exported(call)
     assert leaks(artifact, *secrets) == set()
     copy = artifact / run.relative_to(Path.cwd())
-    assert b"\0\xff ERROR REDACTED(" in (copy / "nodes/n0/stderr.log").read_bytes()
+    assert b"\nERROR REDACTED(" in (copy / "nodes/n0/stderr.log").read_bytes()
     assert read_launches(copy)["n0"].needs == read_launches(run)["n0"].needs
     assert page[page.rindex("<script>") :] in (copy / "report.html").read_text()
     assert not [
@@ -287,3 +287,21 @@ def test_an_artifact_replaces_nothing_and_takes_nothing_from_a_directory_that_is
     assert os.listdir("artifact") == ["summary.md"]  # noqa: PTH208
     refused(call("export", "latest", "--artifact=other"), "--artifact")
     refused(call("export"), "HISTORY")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_what_cannot_be_decoded_is_left_out(call, run, encoding):
+    hidden = "größe Inv3nted\n".encode(encoding)
+    (run / "nodes/n0").mkdir(parents=True, exist_ok=True)
+    (run / "nodes/n0/stderr.log").write_bytes(b"before\n" + hidden + b"\nafter\n")
+    (run / "notes.txt").write_bytes(hidden)
+    Path("extra.txt").write_bytes(hidden)
+    called = call("export", "--artifact", "artifact", "--include", "extra.txt")
+    assert "Left out extra.txt" in called.out
+    copy = Path("artifact") / run.relative_to(Path.cwd())
+    assert not (copy / "notes.txt").exists()
+    assert not Path("artifact/extra.txt").exists()
+    first, *omitted, last = (copy / "nodes/n0/stderr.log").read_text().split("\n")[:-1]
+    assert (first, last) == ("before", "after")
+    assert "UTF-8" in omitted[0]
+    assert "Inv3" not in "".join(omitted).replace("\0", "")
