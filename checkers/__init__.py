@@ -24,12 +24,11 @@ from checkers.record import Checker, Record, TraceEvent
 from checkers.registry import UnknownCheckerError, create, names, with_declarations
 from checkers.result import Anomaly, Result, merge
 from checkers.unused import Options
-from splitbrain_loader import installations, old_imports
+from splitbrain_loader import installations
 lazy from checkers.attempts import attempt, remembering
 lazy from checkers.columns import History, columnar
 
 __path__ = installations.search_path(__name__, __path__)
-old_imports.install()
 
 __all__ = [
     "Anomaly",

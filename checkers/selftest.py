@@ -54,16 +54,9 @@ class Case(msgspec.Struct, forbid_unknown_fields=True):
     reason: str = ""
     options: dict[str, Any] = {}
     nodes: tuple[str, ...] = ()
-    twin: dict[int, list[Any] | None] = {}
     trace: list[list[Any]] = []
-    twin_trace: dict[int, list[Any] | None] = {}
     change: dict[int, list[Any] | None] = {}
     trace_change: dict[int, list[Any] | None] = {}
-
-    def __post_init__(self) -> None:
-        """Accept the released names, ``twin`` and ``twin_trace``."""
-        self.change = self.twin | self.change
-        self.trace_change = self.twin_trace | self.trace_change
 
 
 class Outcome(msgspec.Struct):

@@ -3,9 +3,8 @@
 Its packages form layers (docs/ARCHITECTURE.md), which import-linter checks (``pyproject.toml``).
 """
 
-from harness import compiled, old_imports
+from harness import compiled
 from splitbrain_loader import installations
 
 __path__ = installations.search_path(__name__, __path__)
 compiled.install()
-old_imports.install()

@@ -1,6 +1,5 @@
 """Nemeses: the faults of a run as data, the nodes that they hit, and how they are applied and healed."""
 
-from splitbrain_loader import installations, old_imports
+from splitbrain_loader import installations
 
 __path__ = installations.search_path(__name__, __path__)
-old_imports.install()

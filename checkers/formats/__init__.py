@@ -25,7 +25,7 @@ from checkers.formats._detection import BEGINNINGS, uncommented
 from checkers.formats._errors import CannotWriteError
 from checkers.formats._input import unmarked
 from checkers.formats._plain import plain
-from checkers.history import MalformedHistoryError, Op
+from checkers.history import MalformedHistoryError
 lazy from checkers.columns import History
 lazy from checkers.formats import _records, _unread
 lazy from checkers.formats._drained import drained
@@ -57,7 +57,6 @@ WRITTEN = ("jsonl", "columns", "edn", "elle-json", "porcupine-kv", "maelstrom")
 
 HEAD_BYTES = 4096
 COMMENTS_BYTES = 1 << 16
-SHORT_BYTES = 1 << 21
 
 
 def module(name: str) -> Any:
@@ -177,16 +176,6 @@ def read_in_order(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
         return read_as(meant)
 
 
-def read_short(path: Path) -> list[Op] | None:
-    """Read a short, well-formed ``jsonl`` file as a list; None for any other file. Early releases exported this."""
-    if path.stat().st_size >= SHORT_BYTES or detect(path) != "jsonl":
-        return None
-    try:
-        return list(read(path))
-    except ValueError:
-        return None
-
-
 def write(history: History, out: BinaryIO, form: str) -> None:
     """Write a history in the format ``form``. Raises OSError, or CannotWriteError if the format cannot express it."""
     if form in NAMES and form not in WRITTEN:
@@ -205,7 +194,6 @@ __all__ = [
     "detect",
     "read",
     "read_in_order",
-    "read_short",
     "reader",
     "translated",
     "write",

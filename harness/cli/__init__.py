@@ -23,7 +23,6 @@ from itertools import pairwise
 from pathlib import Path
 
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
-from harness.old_imports import attributes_of
 from harness.storage.ownership import return_at_exit
 from harness.storage.store import create_root, default_root, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
@@ -73,8 +72,6 @@ GROUPS = {
 _MODULES = {"check": "check_options", "list": "catalogue", "fleet": "board", "advise": "board"}
 COMMANDS = {name: _MODULES.get(name, name) for names in GROUPS.values() for name in names}
 """command -> the module that registers it"""
-
-__getattr__ = attributes_of(__name__)
 
 
 def main(argv: Sequence[str] | None = None) -> int:

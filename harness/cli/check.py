@@ -17,13 +17,10 @@ from harness.checking.request import Found, Request
 from harness.checking.verdicts import say_results
 from harness.cli.latest import latest_run
 from harness.errors import VERDICT_CODES
-from harness.old_imports import attributes_of
 from splitbrain_io.console import say
 from splitbrain_io.english import count
 from splitbrain_io.printable import printable
 lazy from harness.diagnosis.console import history_headline
-
-__getattr__ = attributes_of(__name__)
 
 
 def run(request: Request) -> int:

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
-from importlib import import_module
 from pathlib import Path
-from types import ModuleType
 from typing import Any, BinaryIO
 lazy import resource
 
@@ -132,13 +129,3 @@ def _write(clusters: Sequence[LiveCluster], trace: BinaryIO, observers: Sequence
                 observer(index, event.time, event.node, event.kind, event.data)
             events += 1
     return events
-
-
-class _CallableModule(ModuleType):
-    """``harness.live.drive`` is this module, but early releases exported a function of that name."""
-
-    def __call__(self, *args: Any, **named: Any) -> Any:
-        return import_module("harness.live.released").drive_spec(*args, **named)
-
-
-sys.modules[__name__].__class__ = _CallableModule

@@ -9,11 +9,8 @@ The Content Security Policy allows only the bundled script, identified by its ha
 
 from __future__ import annotations
 
-from harness import old_imports
 from harness.diagnosis.console import history_headline, run_headline
 from harness.report.history import history_report
 from harness.report.run import run_report
 
 __all__ = ["history_headline", "history_report", "run_headline", "run_report"]
-
-__getattr__ = old_imports.attributes_of(__name__)

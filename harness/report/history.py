@@ -11,7 +11,6 @@ import numpy as np
 from checkers.columns import INFO, NEMESIS, History
 from checkers.faults import PHASE, PROBE, faults
 from checkers.result import Result
-from harness import old_imports
 from harness.diagnosis import prose
 from harness.diagnosis.case import of_history
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
@@ -91,6 +90,3 @@ def timeline_rows(operations: Operations) -> dict[str, int]:
         str(process if process >= 0 else history.names[-1 - process]): row[first_of_row]
         for process, first_of_row in row_owner.items()
     }
-
-
-__getattr__ = old_imports.attributes_of(__name__)

@@ -11,7 +11,6 @@ from pathlib import Path
 import numpy as np
 
 from checkers.columns import NEMESIS
-from harness import old_imports
 from harness.diagnosis import prose
 from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import family_words
@@ -279,6 +278,3 @@ def _turning_point_notes(run_directory: Path) -> list[str]:
             if record is not None and record.branchings:
                 notes.append(opening + guest_file.turning_point(record.branchings))
     return notes
-
-
-__getattr__ = old_imports.attributes_of(__name__)

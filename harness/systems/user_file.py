@@ -119,7 +119,7 @@ class ClientFileAdapter(Adapter):
         self.max_clusters = most = namespace.get("max_clusters")
         if most is not None and (type(most) is not int or most < 1):
             raise ValueError(f"max_clusters: expected a positive integer, got {most!r}")
-        unknown_errors = namespace.get("unknown_errors", namespace.get("unsure", ()))
+        unknown_errors = namespace.get("unknown_errors", ())
         self._unknown_errors = (
             tuple(unknown_errors) if isinstance(unknown_errors, list | tuple) else (unknown_errors,)
         )

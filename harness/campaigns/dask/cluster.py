@@ -22,7 +22,6 @@ from urllib.parse import urlsplit
 import msgspec
 lazy from distributed import KilledWorker
 
-from harness import old_imports
 from harness.campaigns.dask.execution import Copy, Files, execute, inside, needs_of, obstacle_to, write_files
 from harness.campaigns.dask.moved_paths import Moves
 from harness.campaigns.executing.jobs import Batch, DiedError, Job, with_report
@@ -326,6 +325,3 @@ def _read(name: str) -> tuple[str, bytes]:
             "copied to the workers under that path"
         )
     return name, Path(name).read_bytes()
-
-
-__getattr__ = old_imports.attributes_of(__name__)

@@ -19,15 +19,12 @@ from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
 from checkers.result import UNREADABLE, Result
 from checkers.stepwise import Stepwise
-from harness import old_imports
 from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
 from harness.planning.version_loader import checker_at
 from harness.running.verdict.nothing_checked import vacuous
 from harness.systems.port import HISTORIES
-
-__getattr__ = old_imports.attributes_of(__name__)
 
 
 class Monitors:

@@ -20,7 +20,6 @@ from checkers.models import MODELS, freeze
 from checkers.operations import Operation, operations
 from checkers.requests import plain_name
 from checkers.result import Result
-from harness import old_imports
 from harness.errors import HarnessError
 from harness.running.clients.caller import Wire, client_name
 from harness.running.recording.history_checksums import Sink
@@ -315,6 +314,3 @@ def raise_on(discrepancy: str) -> None:
     """Raise HarnessError if ``discrepancy``, the message returned by a self-check, is not empty."""
     if discrepancy:
         raise HarnessError(discrepancy)
-
-
-__getattr__ = old_imports.attributes_of(__name__)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 
-from harness import old_imports
 from harness.comparing.sides import REQUESTS_MIN
 from harness.gating.simulated.measuring.responses import Response
 from splitbrain_io.english import listing
@@ -38,6 +37,3 @@ def _rejected_shares(counts: Counter[Response]) -> dict[str, float]:
     sent = Counter(response.function for response in counts.elements())
     rejected = Counter(response.function for response in counts.elements() if response.rejection)
     return {function: rejected[function] / total for function, total in sent.items() if total >= REQUESTS_MIN}
-
-
-__getattr__ = old_imports.attributes_of(__name__)
