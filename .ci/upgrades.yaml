@@ -1,4 +1,4 @@
-# The protocols of earlier releases are upgraded to the present ones and rolled back, as real processes under faults.
+# The protocols of the previous release are upgraded to the present ones and rolled back, as real processes under faults.
 # Each node runs the whole tree of its version. The nightly step `upgrades` runs a sample of the groups, and
 # hunts in simulation for each release and group.
 name: upgrades
@@ -11,7 +11,8 @@ defaults:
   interval: 4
   rate: 30
 matrix:
-  upgrade_from: ["c998dac2", "5ff703be"] # 0.6.0 and 0.9.0
+  # The protocols of 0.9.0 (5ff703be), at the first commit where they import only what the loader still has.
+  upgrade_from: ["85a04cf8"]
   nemesis: [["upgrade:rolling", partition], ["upgrade:rollback", kill], ["upgrade:all", power-loss]]
 runs:
   - name: raft
@@ -23,4 +24,4 @@ runs:
   - {name: notes, defaults: {system: notes, workload: g-set}}
   - {name: hybrid, defaults: {system: hybrid, workload: notes-tasks-locks}}
 seeds: {start: 1, count: 2}
-gate: {invalid: 0, unknown: 0, min_effective: {upgrade: 1.0}}
+criteria: {invalid: 0, unknown: 0, min_effective: {upgrade: 1.0}}

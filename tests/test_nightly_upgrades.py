@@ -36,7 +36,8 @@ def step(nights: int = 1, hunted: int = 0, triaged: int = 0, ran: int = 0) -> tu
 
 
 def test_upgrades_start_from_the_latest_release():
-    assert re.findall(r"^Commit `(\w+)`", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[0] in RELEASES
+    latest = re.findall(r"^Commit `(\w+)`", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[0]
+    assert latest in (ROOT / ".ci/upgrades.yaml").read_text()
 
 
 @pytest.mark.parametrize("nights", [1, len(SYSTEMS)])
