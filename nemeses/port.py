@@ -99,6 +99,8 @@ class LinkCount(msgspec.Struct):
     """dropped because the link was cut"""
     altered: int = 0
     """lost, delayed, duplicated, held back or damaged by a LinkRule"""
+    leaked: int = 0
+    """bytes that were seen to arrive, although they were sent while the link was cut"""
 
 
 class NodeState(msgspec.Struct):

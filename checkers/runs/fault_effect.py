@@ -221,6 +221,8 @@ def _format_evidence(name: str, evidence: Any) -> str:
     if not isinstance(evidence, dict):
         return f"{name}: {evidence}"
     if all(not isinstance(v, dict) for v in evidence.values()):
+        if counts := [f"{link} {count}" for link, count in evidence.items() if count]:
+            return f"{name}: {listing(counts)}"
         return f"{name}: 0 on each of {plural(len(evidence), 'link')}" if evidence else f"{name}: nothing"
     rows = [
         f"{node}: {', '.join(f'{k} {v}' for k, v in state.items())}"

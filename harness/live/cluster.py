@@ -31,6 +31,7 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Wires
 from harness.live.members import inner_crashes, log_limit
 from harness.live.members.clock_readings import Reading, error_of_clock
+from harness.live.members.escapes import EscapeWatch
 from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.listener import Listener
 from harness.live.members.machine_faults import Machine, after_disk_error
@@ -136,6 +137,9 @@ class LiveCluster(LiveRuntime):
         self._roster = Roster(self, spec, subject.membership)
         self.own = system is not None
         self._damages_files = not self.own and DataPort in (subject.interfaces or ())
+        self._has_adapter = subject.adapter is not None
+        self._can_escape = not (self._has_adapter and spec.traits.has_containers)
+        """no process leaves its container, whose published port answers even if it is dead"""
         self.traced = self.own or subject.adapter is not None
         """whether each incarnation of a node has a trace, written by the node or by its probes"""
         self.means: dict[str, str] = {}
@@ -762,6 +766,11 @@ class LiveCluster(LiveRuntime):
             if not member.holds:
                 self.note(node, "resumed", {})
                 await member.runner.resume()
+
+    def watch(self, nodes: Iterable[str], *, are_paused: bool) -> EscapeWatch:
+        """Begin to watch whether nodes respond although they are paused, or down."""
+        members = [self._members[node] for node in nodes if node in self._members and self._can_escape]
+        return EscapeWatch(members, are_paused=are_paused, are_third_party=self._has_adapter)
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
         """Set the node's clock offset and drift: immediately if it responds, otherwise at its next start."""

@@ -6,6 +6,7 @@ shows whether the fault had an effect.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, TypeAlias
@@ -27,6 +28,7 @@ from nemeses.family import (
     Slot,
     Words,
     linger,
+    not_felt,
     on_new_leader,
     on_trigger,
 )
@@ -57,6 +59,10 @@ DIRECTIONS = ("in", "out")
 EXPELLED = "expelled"
 IDLE = "no messages were sent over the links that were cut"
 """the reason that a report gives if no message was refused"""
+LEAKED = (
+    "data that were sent after the cut still arrived ({}); check that no NAT rewrites the sender's address, and that "
+    "no other program changes the receiver's iptables rules"
+)
 
 
 def others(nodes: Sequence[str], side: Sequence[str]) -> list[str]:
@@ -126,7 +132,7 @@ async def applied(
     side = await resolve(fault.target, port, stream)
     links, detail = CUTS.get(fault.shape, cut)(port.nodes, side.nodes, fault, stream)
     effect = Effect(list(side.nodes), {"shape": fault.shape, **side.detail, **detail})
-    before = frames(port, links, "refused")
+    before, leaked_before = frames(port, links, "refused"), frames(port, links, "leaked")
     since = port.now()
     handle = await port.cut(links)
     try:
@@ -139,6 +145,9 @@ async def applied(
         refused = {name: after[name] - before[name] for name in after}
         effective = any(n > 0 for n in refused.values())
         effect.evidence = {"refused": refused, "bit": effective, **({} if effective else idle(port, IDLE))}
+        if leaked := Counter(frames(port, links, "leaked")) - Counter(leaked_before):
+            why = LEAKED.format(listing([name.replace(">", " → ") for name in leaked]))
+            effect.evidence = not_felt({**effect.evidence, "leaked": dict(leaked), "bit": True}, why)
     finally:
         await port.release(handle)
 

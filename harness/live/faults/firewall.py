@@ -66,7 +66,9 @@ class Firewall:
         """link -> how many packets were dropped by rules that have been removed by now"""
         self._seen: dict[str, Counter[Link]] = {}
         """receiving node -> link -> how many packets the present rules had dropped when they were last counted"""
-        self._matches = {node: f" -p tcp -m tcp --dport {port}" for node, port in (ports or {}).items()}
+        self.ports = ports or {}
+        self._matches = {node: f" -p tcp -m tcp --dport {port}" for node, port in self.ports.items()}
+        self._epochs: Counter[str] = Counter()
         self._chains = chains or {}
         self._gone: set[str] = set()
         """nodes whose network does not exist now"""
@@ -99,10 +101,16 @@ class Firewall:
         """Reinstall the iptables chain and rules after a node's network was recreated, as by a container restart."""
         async with self._lock:
             self._gone.discard(node)
+            self._epochs[node] += 1
             self._in_force[node] = []
             script = f"{self._chain(node, self._wanted()[node])} && {self._jump(node)}"
             await asyncio.to_thread(checked, self.remotes[node], script, repeatable=True)
             self._in_force[node] = self._wanted()[node]
+            self._epochs[node] += 1
+
+    def epochs(self) -> dict[str, int]:
+        """Return a number for each node that has a network. It changes whenever that network or its addresses do."""
+        return {node: self._epochs[node] for node in self.remotes if node not in self._gone}
 
     def addresses_of(self, node: str) -> list[str]:
         return self._addresses[node].split(",")
@@ -110,6 +118,7 @@ class Firewall:
     async def moved(self, node: str, addresses: str) -> None:
         """Note a node's new addresses, and make the partitions that are in force follow it."""
         async with self._lock:
+            self._epochs[node] += 1
             self._addresses = {**self._addresses, node: addresses}
             self._names |= dict.fromkeys(addresses.split(","), node)
             await self._settle(stale=[other for other, sources in self._in_force.items() if node in sources])

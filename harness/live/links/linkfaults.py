@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Protocol
 
 from harness.live.faults.firewall import Firewall
+from harness.live.faults.leaks import LeakWatch
 from harness.live.faults.netem import Netem
 from harness.live.links.wires import Wires
 from nemeses.port import Link, LinkCount, LinkRule
@@ -42,10 +45,14 @@ class LinkFaults:
         """link -> how many packets the firewall had dropped at the last ``refresh``"""
         self._altered: dict[Link, int] = {}
         """link -> how many packets netem had altered at the last ``refresh``"""
+        self._watches: dict[int, LeakWatch] = {}
+        """the handle of each of the firewall's cuts -> its watch"""
+        self._leaked: Counter[Link] = Counter()
+        """link -> how many bytes have crossed the cuts that have ended"""
 
     async def cut(self, links: Iterable[Link]) -> int:
         if self._firewall is not None:
-            return self._handle(partial(self._firewall.release, await self._firewall.cut(links)))
+            return await self._filter(self._firewall, list(links))
         handle = self._network.cut(links)
         await self._network.settled()
         return self._handle(partial(self._mend, handle))
@@ -64,7 +71,8 @@ class LinkFaults:
         """Fetch the latest per-link traffic counters from the nodes' machines."""
         await self._network.refresh()
         if self._firewall is not None:
-            self._dropped = await self._firewall.refused()
+            counting = [watch.count() for watch in self._watches.values()]
+            self._dropped = (await asyncio.gather(self._firewall.refused(), asyncio.gather(*counting)))[0]
         if self._netem is not None:
             self._altered = await self._netem.altered()
 
@@ -74,7 +82,20 @@ class LinkFaults:
             counts.setdefault(link, LinkCount()).refused += packets
         for link, packets in self._altered.items():
             counts.setdefault(link, LinkCount()).altered += packets
+        for link, leaked in sum((watch.leaked for watch in self._watches.values()), self._leaked).items():
+            counts.setdefault(link, LinkCount()).leaked += leaked
         return counts
+
+    async def _filter(self, firewall: Firewall, links: list[Link]) -> int:
+        handle = await firewall.cut(links)
+        watch = LeakWatch(firewall, links)
+        await watch.begin()
+        self._watches[handle] = watch
+        return self._handle(partial(self._unfilter, firewall, handle))
+
+    async def _unfilter(self, firewall: Firewall, handle: int) -> None:
+        self._leaked += self._watches.pop(handle).leaked
+        await firewall.release(handle)
 
     async def _mend(self, handle: int) -> None:
         self._network.release(handle)

@@ -20,6 +20,7 @@ from harness.running.faults.failed_requests import failed_during
 from harness.running.faults.point_crashes import Applied, PointCrashes
 from harness.running.faults.point_holds import PointHolds
 from harness.running.faults.point_sweep import Sweep, Sweeping
+from harness.running.faults.refutation import Refutation
 from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.stop_at_first_violation import OnlineChecks
 from harness.runtime import Mailbox, Runtime
@@ -426,6 +427,7 @@ class NemesisDriver:
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
         view = FaultView(self._cluster, self._claims)
         requests_before = self._ledger.requests
+        refutation = Refutation(self._cluster, takes)
         async with fault_context(cast("FaultPort", view)) as effect:
             targets = list(effect.targets)
             if effect.chosen:
@@ -449,17 +451,23 @@ class NemesisDriver:
             if since_ns < begun_ns:
                 value["since"] = since_ns
             start = self._note(fault, value)
-            await self._online_checks.sleep_until(self._runtime, stop_ns_of(begun_ns))
-            await self._outlast_waits(number, fault)
-            if fault.until_write and not self._why_stuck:
-                await self._await_service(self._runtime.now(), serving_ns=0)
+            with refutation.watching(targets, self._ledger.ops):
+                await self._online_checks.sleep_until(self._runtime, stop_ns_of(begun_ns))
+                await self._outlast_waits(number, fault)
+                if fault.until_write and not self._why_stuck:
+                    await self._await_service(self._runtime.now(), serving_ns=0)
             exit_began_ns = self._runtime.now()
         await view.close()
         # A fault with a trigger stays active during the exit too, until it has lasted the trigger's ``hold_ms``.
         active_until_ns = exit_began_ns if fault.trigger is None else self._runtime.now()
         evidence = self._corrected_evidence(effect.evidence, family, start, active_until_ns, requests_before)
         phase = KEPT if fault.permanent else "stop"
-        stop_value = {"fault": number, "phase": phase, "targets": targets, "evidence": evidence}
+        stop_value = {
+            "fault": number,
+            "phase": phase,
+            "targets": targets,
+            "evidence": refutation.correct(evidence),
+        }
         if active_until_ns < self._runtime.now():
             stop_value["until"] = active_until_ns
         self._note(fault, stop_value)
