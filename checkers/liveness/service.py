@@ -17,7 +17,6 @@ from checkers.liveness.sporadic import Tally
 from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
 from checkers.runs.stats import ANSWERS, CONFLICT, answers, error_code, refused
-from splitbrain_io.client_errors import REJECTED_FIRST, REJECTED_LAST  # noqa: F401 (once defined here)
 
 if TYPE_CHECKING:
     from checkers.liveness.excuses import Excuse

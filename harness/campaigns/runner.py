@@ -57,7 +57,7 @@ from harness.campaigns.failures.known_failures import (
     plan_reruns,
     recurrences,
 )
-from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
 from harness.campaigns.results import campaign_limitations, journal_lock
@@ -77,7 +77,6 @@ from harness.errors import HarnessError, UsageError
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
-from harness.storage.json_file import read_json
 from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
 
 __all__ = [
@@ -677,7 +676,10 @@ class CampaignRunner:
 
 def read_state(folder: Path) -> State | None:
     """Read ``campaign.json``. Return None if it is missing or cannot be parsed."""
-    return read_json(folder / CAMPAIGN_FILE, State)
+    try:
+        return decode_state((folder / CAMPAIGN_FILE).read_bytes())
+    except OSError, ValueError, RecursionError, msgspec.MsgspecError:
+        return None
 
 
 def _is_finished(directory: Path) -> bool:

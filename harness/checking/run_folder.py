@@ -12,11 +12,10 @@ from checkers.history import Op
 from checkers.result import Result
 from harness.errors import UsageError
 from harness.storage.store import NEEDS_FILE, RUN_FILE
-lazy from harness.planning.spec import RunSpec
-lazy from harness.planning.subject import role_options
 lazy from harness.running.replay import load_spec, recorded_results
 lazy from harness.running.verdict.cut_off_runs import cut_off_options
-lazy from harness.storage.provenance import recorded_options, recorded_system
+lazy from harness.storage.earlier_runs import upgrade_made_by
+lazy from harness.storage.provenance import recorded_options
 lazy from workloads import registry as workloads
 lazy from workloads.port import Workload
 
@@ -40,9 +39,8 @@ def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
     """Return the options that the run gave to its checkers, except those that would override ``given`` ones."""
     spec, made_by = load_spec(folder)
     workload = workload_of(folder)
+    made_by = upgrade_made_by(made_by, {"system": spec.system, "bin": spec.bin}, spec.member_names())
     derived = recorded_options(made_by, folder / RUN_FILE)
-    if not derived:  # an earlier release stored this run
-        derived = {"nodes": spec.member_names(), **_roles(spec, made_by)}
     if not TIME_LIMITS.isdisjoint(given):
         derived = {name: value for name, value in derived.items() if name not in TIME_LIMITS}
     return {
@@ -98,11 +96,3 @@ def other_failures(folder: Path, checked: Container[str]) -> list[str]:
         for result in _recorded(folder) or ()
         if result.verdict == "invalid" and result.checker not in checked
     ]
-
-
-def _roles(spec: RunSpec, made_by: dict[str, Any]) -> dict[str, str]:
-    """Return checker options giving the system's names for "leader" and "term". The default is Raft's terminology."""
-    try:
-        return role_options(recorded_system({"system": spec.system, "bin": spec.bin}, made_by).roles)
-    except ImportError:  # a plug-in whose driver is not installed
-        return {}

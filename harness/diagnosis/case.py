@@ -22,7 +22,6 @@ from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.phrases import mapping
 from nodes.description import LED, Roles
-lazy from nodes.systems import SYSTEMS
 
 
 class Case(msgspec.Struct, kw_only=True):
@@ -136,8 +135,6 @@ def of_run(run: Run) -> Case:
     # A run with generated operations was found by trying seeds, and may fail alike without one of its faults.
     is_reseeded = shrunk is not None and "invalid" in shrunk.without and not run.spec.get("operations")
     tolerance = mapping(run.made_by.get(CHECKER_OPTIONS)).get("may_lie")
-    if tolerance is None and run.spec.get("system", "raft") in SYSTEMS and not run.spec.get("bin"):
-        tolerance = system.may_lie(len(run.nodes()))  # earlier releases did not record it
     return Case(
         operations=Operations(run.history),
         results=run.results,

@@ -10,10 +10,7 @@ from msgspec.structs import replace
 from checkers import registry
 from checkers.declarations import AnomalyType, Severity
 from checkers.result import Anomaly, Result
-from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
-_WEAKER_BY_DEFAULT = frozenset({"set-full", "monotonic", "spreading"})
-"""the checkers that test less than their declared guarantee, unless an option asks for all of it"""
 _BORROWED = (Severity.MINOR, Severity.INTERNAL)
 
 
@@ -54,11 +51,6 @@ def meaning(declared: AnomalyType, anomaly: Anomaly) -> str:
 
 def guarantee(result: Result, anomaly: str = "") -> str:
     """Return the guarantee that a result's checker tests, or the narrower one that this anomaly violates."""
-    model, checker = result.coverage.get("model"), registry.checker_of(result)
-    if not result.guarantee and isinstance(model, str) and model in FORBIDDEN:
-        return guarantee_of(model)  # a result of an earlier release
-    usual = checker.guarantee
-    if not result.guarantee and result.verdict == "valid" and result.checker in _WEAKER_BY_DEFAULT:
-        return "Not recorded: it depends on the options of this run."  # also of an earlier release
+    usual = registry.checker_of(result).guarantee
     narrower = anomaly_type(result, anomaly).guarantee if anomaly else ""
     return narrower if narrower and narrower != usual else result.guarantee or usual

@@ -23,6 +23,7 @@ from harness.planning.guest import attempt
 from harness.planning.spec import EnvName, RunSpec, known
 from harness.planning.traits import traits_of
 from harness.storage import guest_file, node_data, provenance
+from harness.storage.earlier_runs import upgrade_results
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.storage.supplied_secrets import Redacted, read_redacted
 from harness.user_input import decode, load_yaml
@@ -135,7 +136,7 @@ def recorded_results(folder: Path) -> list[Result]:
     """Return the checkers' results from a run's ``results.json``. Raises UsageError if it has none."""
     try:
         found = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
-        return msgspec.convert(found["results"], list[Result])
+        return upgrade_results(msgspec.convert(found["results"], list[Result]))
     except (OSError, msgspec.MsgspecError, KeyError, TypeError) as e:
         raise UsageError(
             f"{folder / RESULTS_FILE}: no results found; the run may not have been checked"

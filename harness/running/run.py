@@ -34,7 +34,7 @@ from harness.diagnosis.run_summary import convergence
 from harness.errors import EarlyEndError, HarnessError, HungClientError, UserCodeError
 from harness.planning.checker_options import derived_options, options_of
 from harness.planning.environment import Cluster, Observer
-from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
+from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.running import phases
 from harness.running.clients.request_needs import RequestNeeds

@@ -15,6 +15,7 @@ from typing import Literal
 import msgspec
 
 from harness.campaigns.criteria.conclusion import Result, StoredGate
+from harness.campaigns.results.journal import decode_entry
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.verdict_counts import RunTally
@@ -153,7 +154,7 @@ class _CampaignReader:
                     break  # incomplete line, still being written
                 self._read += len(line)
                 with suppress(msgspec.MsgspecError):  # the first line is a header
-                    yield msgspec.json.decode(line, type=Entry)
+                    yield decode_entry(line)
 
     def _under_way(self) -> tuple[str, ...]:
         ended = {row.folder.rpartition("/")[2] for row in self._entries.values()}

@@ -17,10 +17,11 @@ from checkers.columns import History
 from checkers.formats import jsonl
 from checkers.history import Op
 from checkers.record import TraceEvent
-from checkers.result import NOT_CHECKED, Result
+from checkers.result import Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.planning.traits import Traits, traits_of
+from harness.storage.earlier_runs import upgrade_made_by, upgrade_results
 from nemeses.phrases import mapping
 lazy from splitbrain_io import strict_yaml
 
@@ -89,7 +90,7 @@ def read(folder: Path) -> Run:
     found = _history(folder / "history.jsonl", notes)
     judged = _json(folder / "results.json", notes)
     results, verdict = _results(judged, folder / "results.json", notes)
-    return Run(
+    run = Run(
         folder=folder,
         spec=spec,
         made_by=mapping(made_by),
@@ -100,6 +101,8 @@ def read(folder: Path) -> Run:
         schedule=_schedule(folder / "schedule.yaml", notes),
         notes=notes,
     )
+    run.made_by = upgrade_made_by(run.made_by, spec, run.nodes())
+    return run
 
 
 def _history(path: Path, notes: list[str]) -> History:
@@ -145,14 +148,10 @@ def statements(path: Path, indexes: Collection[int]) -> dict[int, list[str]]:
 
 def _results(judged: dict[str, Any], path: Path, notes: list[str]) -> tuple[list[Result], str]:
     try:
-        results = msgspec.convert(judged.get("results", []), list[Result])
+        results = upgrade_results(msgspec.convert(judged.get("results", []), list[Result]))
     except msgspec.ValidationError as e:
         notes.append(f"{path.name} is not a list of results ({e}): the run is treated as unchecked.")
         return [], "unknown"
-    for result in results:
-        # Earlier releases stored no ``reason``. These checkers explained a valid verdict only if nothing was checked.
-        if result.checker in ("catch-up", "rest", "tombstones") and result.verdict == "valid" and result.why:
-            result.reason = result.reason or NOT_CHECKED
     verdict = judged.get("verdict")
     return results, verdict if verdict in ("valid", "invalid", "unknown") else "unknown"
 

@@ -65,18 +65,8 @@ class Conclusion(msgspec.Struct, frozen=True):
         return f"{deciding.text}, and {len(others)} more not met" if others else deciding.text
 
 
-def conclude(
-    code: int, lines: Sequence[str], codes: Sequence[int], runs: Sequence[list[str]] = ()
-) -> Conclusion:
-    """Combine a campaign's exit code with the line, the exit code and the runs of each criterion.
-
-    Releases before 0.6.0 stored no ``codes``. Each criterion that is not met then gets the campaign's code.
-    Releases before 0.8.0 stored no ``runs``.
-    """
-    if len(codes) != len(lines):
-        codes = [code if line.startswith(NOT_MET) else OK for line in lines]
-    if len(runs) != len(lines):
-        runs = [[] for _ in lines]
+def conclude(code: int, lines: Sequence[str], codes: Sequence[int], runs: Sequence[list[str]]) -> Conclusion:
+    """Combine a campaign's exit code with the line, the exit code and the runs of each criterion."""
     deciding, other_unmet, met = [], [], []
     for line, line_code, violating_runs in zip(lines, codes, runs, strict=True):
         prefix = MET if line_code == OK else NOT_MET
@@ -103,7 +93,16 @@ class StoredGate(msgspec.Struct, frozen=True):
     """Before 0.10.0, a hunt could pass weakly. These are the reasons and their remedies."""
 
     def conclusion(self, code: int | None) -> Conclusion:
-        """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""
+        """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one.
+
+        Releases before 0.6.0 stored no ``codes``. Each criterion that is not met then gets the campaign's code.
+        Releases before 0.8.0 stored no ``runs``.
+        """
         if code is None:
             code = OK if self.passed else INVALID
-        return conclude(code, self.lines, self.codes, self.runs)
+        lines, codes, runs = self.lines, self.codes, self.runs
+        if len(codes) != len(lines):
+            codes = [code if line.startswith(NOT_MET) else OK for line in lines]
+        if len(runs) != len(lines):
+            runs = [[] for _ in lines]
+        return conclude(code, lines, codes, runs)

@@ -8,6 +8,7 @@ import msgspec
 
 from harness.campaigns.criteria.conclusion import StoredGate
 from harness.campaigns.criteria.expected_bugs import Hunt
+from harness.campaigns.results.earlier_campaigns import upgrade_entry, upgrade_tried
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.results.journal_entry import Entry, Figures
 from harness.campaigns.results.recurrence import Recurrence
@@ -43,3 +44,13 @@ class State(msgspec.Struct, kw_only=True):
     """If the campaign is a hunt, which chooses its runs randomly, this says what they have tested."""
     interrupted: bool = False
     """This is true if the campaign stopped before its end."""
+
+
+def decode_state(content: bytes) -> State:
+    """Decode ``campaign.json`` of any release. Raises msgspec.MsgspecError."""
+    state = msgspec.json.decode(content, type=State)
+    for entry in (*state.runs, *state.baseline):
+        upgrade_entry(entry)
+    if state.tried is not None:
+        upgrade_tried(state.tried)
+    return state

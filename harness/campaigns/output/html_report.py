@@ -15,7 +15,7 @@ import msgspec
 from harness.campaigns.criteria.conclusion import Conclusion
 from harness.campaigns.criteria.expected_bugs import Hunt
 from harness.campaigns.failures.distinct_failures import Distinct, distinct
-from harness.campaigns.output.campaign_json import State
+from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.fault_table import default_table, fault_table
 from harness.campaigns.results import campaign_limitations, histograms
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
@@ -131,16 +131,11 @@ def campaign_report(folder: Path) -> Path:
 
 def _read_state(path: Path) -> State:
     try:
-        state = msgspec.json.decode(path.read_bytes(), type=State)
+        return decode_state(path.read_bytes())
     except (FileNotFoundError, NotADirectoryError) as error:
         raise UsageError(f"{path.parent}: not a campaign directory: campaign.json is missing") from error
     except msgspec.MsgspecError as error:
         raise UsageError(f"{path}: not a campaign: {error}") from error
-    for run in state.runs:
-        # Early releases did not store which of a run's anomalies is the worst.
-        if run.verdict == "invalid" and run.anomalies and not run.sign:
-            run.sign = run.anomalies[0]
-    return state
 
 
 def _compare_logs(campaign: Path) -> None:

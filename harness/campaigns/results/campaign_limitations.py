@@ -77,15 +77,8 @@ def _without_routine_outages(entries: Sequence[Entry], tried: Tried) -> Sequence
 def _of_hunt(tried: Tried) -> Iterator[Limitation]:
     yield from (Limitation(Kind.UNCONFIRMED, failure) for failure in tried.unconfirmed)
     yield from having(tried.limitations, Effect.INCONCLUSIVE, Effect.WEAK, Effect.WARNING)
-    if not tried.limitations:  # releases before 0.9.0 stored none
-        for family, why in tried.dropped.items():
-            yield Limitation(
-                Kind.FAULTS_MISSING, f"could not inject {family}, because {why}", names=(family,)
-            )
     if tried.starvation:
         yield Limitation(Kind.STARVED, tried.starvation.summary)
-    if tried.first_pass:  # only before 0.10.0
-        yield Limitation(Kind.UNTRIED, tried.first_pass.summary)
     for why in dict.fromkeys(tried.skipped.values()):
         names = tuple(name for name, reason in tried.skipped.items() if reason == why)
         noun = "workload" if len(names) == 1 else "workloads"
@@ -101,8 +94,7 @@ def _logged_errors(entries: Sequence[Entry]) -> Iterator[Limitation]:
     by_template: dict[str, list[tuple[str, LoggedError]]] = {}
     for entry in entries:
         for error in entry.logged_errors:
-            if not error.is_crash:
-                by_template.setdefault(error.template, []).append((entry.folder, error))
+            by_template.setdefault(error.template, []).append((entry.folder, error))
     for runs in sorted(by_template.values(), key=len)[:ERRORS_MAX]:
         directory, error = runs[0]
         yield of_logged_error(error, f"in {count(len(runs), 'valid run')} (first seen in {directory}): ")

@@ -12,6 +12,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.campaigns.results.earlier_campaigns import upgrade_entry
 from harness.campaigns.results.journal_entry import Entry, Figures
 from harness.storage.store import write_atomic
 
@@ -41,13 +42,18 @@ def remove_incomplete_line(path: Path) -> None:
         write_atomic(path, complete_lines + newline)
 
 
+def decode_entry(line: bytes) -> Entry:
+    """Decode a line of the journal. Raises msgspec.MsgspecError."""
+    return upgrade_entry(msgspec.json.decode(line, type=Entry))
+
+
 def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
     """Read the journal's header and finished runs, up to the first line that is truncated or unreadable."""
     entries: list[Entry] = []
     header: Header | None = None
     with suppress(OSError, msgspec.MsgspecError), (folder / JOURNAL_FILE).open("rb") as file:
         header = msgspec.json.decode(file.readline(), type=Header)
-        entries.extend(msgspec.json.decode(line, type=Entry) for line in file if line.endswith(b"\n"))
+        entries.extend(decode_entry(line) for line in file if line.endswith(b"\n"))
     return header, entries
 
 

@@ -18,7 +18,6 @@ from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTota
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.repeated_lines import LoggedError
 from harness.diagnosis.run_summary import MORE, convergence
-from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from harness.planning.long_fault import Remedy
 from harness.running.recording.resource_use import Use
 from splitbrain_io.english import count

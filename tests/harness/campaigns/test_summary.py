@@ -76,9 +76,9 @@ def test_outside_text_stays_text():
         "![x](p.png) [a](b) *c* _d_ `e` ~~f~~ <b> &amp; $g$ | https://h.example www.i.example @j #1 k_l \x1b"
     )
     failed = entry(verdict="invalid", why=why)
-    text = summary(why, [failed], [], [], Judgement(False, [why], 1))
+    text = summary(why, [failed], [], [], Judgement(False, [why], 1, codes=[1], runs=[[]]))
     markdown = MarkdownIt().enable(["table", "strikethrough"])
     inline = [child for token in markdown.parse(text) for child in token.children or ()]
     assert {child.type for child in inline} <= {"text", "softbreak"}
-    assert sum(printable(why) in child.content.replace("\u2060", "") for child in inline) == 3
+    assert sum(printable(why) in child.content.replace("\u2060", "") for child in inline) == 4
     assert not any(live in text for live in ("https://", "www.", "@j", "#1"))

@@ -8,6 +8,7 @@ import pytest
 from checkers.result import Result
 from harness.campaigns.results.campaign_limitations import limitations
 from harness.campaigns.results.hunt_coverage import Tried
+from harness.campaigns.results.journal import decode_entry
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import Room, brief, run_headline
 from harness.diagnosis.repeated_lines import LoggedError, logged_errors
@@ -90,4 +91,4 @@ def test_a_campaign_counts_the_errors_that_it_does_not_quote(errors, warnings):
 def test_the_crash_in_an_earlier_journal_is_no_lasting_error():
     entry = valid(0, "", "")
     entry.logged_errors = [LoggedError("panic", ["n0"], "panic", is_crash=True)]
-    assert not limitations([entry])
+    assert not limitations([decode_entry(msgspec.json.encode(entry))])
