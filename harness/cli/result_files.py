@@ -9,10 +9,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
-from xml.etree.ElementTree import Element, SubElement, fromstring, tostring
+from xml.etree.ElementTree import fromstring
 
 from harness.storage.store import write_atomic
 from splitbrain_io.errors import is_among
+from splitbrain_io.junit import Outcome, case, document, suite
 from splitbrain_io.placeholders import MARK, is_placeholder
 from splitbrain_io.printable import printable
 from splitbrain_io.stored_files import is_evidence
@@ -113,10 +114,6 @@ def _markdown(command: str, notice: Notice) -> str:
 
 def _junit(command: str, notice: Notice, so_far: bytes) -> bytes:
     """Return the results so far, if there are any, with a further test that has an error."""
-    suites = fromstring(so_far) if so_far else Element("testsuites", failures="0")  # noqa: S314 (our own file)
-    for total in ("tests", "errors"):
-        suites.set(total, str(int(suites.get(total, "0")) + 1))
-    suite = SubElement(suites, "testsuite", name=command, tests="1", failures="0", errors="1")
-    case = SubElement(suite, "testcase", classname=command, name="the command finished", time="0")
-    SubElement(case, "error", type=notice.kind, message=printable(notice.text))
-    return tostring(suites, encoding="unicode").encode() + b"\n"
+    suites = [*fromstring(so_far)] if so_far else []  # noqa: S314 (our own file)
+    ending = case(command, "the command finished", outcome=Outcome("error", notice.text, notice.kind))
+    return document(*suites, suite(command, [ending])).encode()

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
-from xml.etree.ElementTree import Element, SubElement, indent, tostring
+from xml.etree.ElementTree import Element
 
 import msgspec
 
@@ -21,6 +21,7 @@ from harness.gating.results.decision import ANNOTATIONS_MAX, EXERCISED, Decision
 from harness.limitations import Effect, Limitation
 from harness.report import assets
 from harness.storage.store import write_atomic
+from splitbrain_io.junit import Outcome, case, document, suite
 from splitbrain_io.printable import printable
 
 DECISION_FILE = "gate.json"
@@ -284,38 +285,23 @@ def junit(decision: Decision) -> str:
     """Return JUnit XML with a test case for each section. The case of an inconclusive answer fails."""
     cases = []
     if not decision.sections:
-        cases.append(Element("testcase", classname="gate", name="no protocol is affected", time="0"))
-    if decision.is_strict and decision.weaknesses:
-        weak_pass = Element("testcase", classname="gate", name="the pass is not weak", time="0")
-        SubElement(weak_pass, "failure", type="unknown", message="; ".join(decision.weaknesses))
-        cases.append(weak_pass)
+        cases.append(case("gate", "no protocol is affected"))
+    if reasons := "; ".join(decision.weaknesses):  # GitLab hides the output of the cases that pass
+        weak = Outcome("failure", reasons, "unknown") if decision.is_strict else Outcome("skipped", reasons)
+        cases.append(case("gate", "the pass is not weak", outcome=weak))
     cases += [_junit_case(section) for section in decision.sections]
-
-    failed_cases = [case for case in cases if case.find("failure") is not None]
-    totals = {"tests": str(len(cases)), "failures": str(len(failed_cases)), "errors": "0"}
-    suites = Element("testsuites", totals)
-    suite = SubElement(suites, "testsuite", totals, name="gate")
-    properties = SubElement(suite, "properties")
-    SubElement(properties, "property", name="base", value=decision.base)
-    SubElement(properties, "property", name="head", value=decision.head)
-    suite.extend(cases)
-    indent(suites)
-    xml = printable(tostring(suites, encoding="unicode"))
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n{xml}\n'
+    return document(suite("gate", cases, properties={"base": decision.base, "head": decision.head}))
 
 
 def _junit_case(section: Section) -> Element:
     answer = section.answer
     classname = f"gate.{section.protocol}" if section.protocol else "gate"
-    case = Element("testcase", classname=classname, name=section.question, time=f"{section.seconds:.3f}")
+    text = "\n".join(console_lines(section))
     if answer.verdict == "valid":
-        if answer.skipped:
-            SubElement(case, "skipped", message=answer.summary)
-        body = SubElement(case, "system-out")
-    else:
-        body = SubElement(case, "failure", type=answer.verdict, message=_junit_failure_message(answer))
-    body.text = "\n".join(console_lines(section))
-    return case
+        skip = Outcome("skipped", answer.summary) if answer.skipped else None
+        return case(classname, section.question, section.seconds, skip, text)
+    failure = Outcome("failure", _junit_failure_message(answer), answer.verdict, text)
+    return case(classname, section.question, section.seconds, failure)
 
 
 def _junit_failure_message(answer: Answer) -> str:

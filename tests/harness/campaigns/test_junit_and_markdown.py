@@ -34,6 +34,7 @@ def test_junit_counts_what_failed() -> None:
     assert sum(len(case) for case in gate) == sum(line.startswith("NOT") for line in judgement.lines) > 0
     assert int(suite.get("failures", "0")) == sum(len(case.findall("failure")) for case in cases)
     assert int(suite.get("errors", "0")) == 1
+    assert all(reason.text for case in cases for reason in case)  # GitLab does not show `message`
     assert int(suite.get("tests", "0")) == len(cases)
     assert "stale-read" in (runs[1][0].text or "")
     assert "splitbrain replay" in (runs[1][0].text or "")
