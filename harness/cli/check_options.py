@@ -1,4 +1,4 @@
-"""The options and the help of ``splitbrain check``. ``check_request.parse`` must know each option too."""
+"""The options and the help of ``splitbrain check``."""
 
 from __future__ import annotations
 

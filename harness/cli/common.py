@@ -14,7 +14,7 @@ from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_r
 from harness.storage.opening import open_store
 from harness.storage.store import DEFAULT_STORE
 from splitbrain_io.console import console, detail, say, say_error, verbosity
-from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
+lazy from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
 
 __all__ = [
     "DEFAULT_STORE",

@@ -1,16 +1,14 @@
-"""``check`` and ``--help`` start quickly: they import only what they need, and ``check`` parses its own arguments."""
+"""Commands start quickly, because they import only what they need."""
 
 import json
 import subprocess
 import sys
 
 import pytest
-from typer.main import get_command
 
-from harness.cli import COMMANDS, check_options, check_request
-from harness.cli.app import app_of, invoke
+from harness.cli import COMMANDS
 
-SLOW = ("typer", "rich", "yaml", "fleet", "harness.sim", "harness.live", "harness.running", "harness.report")
+SLOW = ("rich", "yaml", "fleet", "harness.sim", "harness.live", "harness.running", "harness.report")
 PROGRAM = "import sys, splitbrain.__main__ as m; code = m.main(); print(*sys.modules); sys.exit(code)"
 
 
@@ -22,7 +20,7 @@ PROGRAM = "import sys, splitbrain.__main__ as m; code = m.main(); print(*sys.mod
     ],
     ids=["valid", "invalid"],
 )
-def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, unwanted):
+def test_a_check_imports_no_protocol_or_simulator(tmp_path, read, code, unwanted):
     ops = [("invoke", "write", 1), ("ok", "write", 1), ("invoke", "read", None), ("ok", "read", read)]
     lines = [json.dumps({"process": 0, "type": kind, "f": f, "value": value}) for kind, f, value in ops]
     (history := tmp_path / "history.jsonl").write_text("\n".join(lines))
@@ -41,36 +39,7 @@ def test_the_help_lists_all_commands_and_imports_none(flag):
     *text, modules = done.stdout.splitlines()
     assert {line.split()[0] for line in text if line.strip()} >= COMMANDS.keys()
     commands = tuple(f"harness.cli.{module}" for module in COMMANDS.values())
-    unwanted = ("checkers", "nemeses", "nodes", "workloads", "numpy", *SLOW[1:], *commands)
+    unwanted = ("checkers", "nemeses", "nodes", "workloads", "numpy", *SLOW, *commands)
     bare = [sys.executable, "-c", "import sys, typer; print(*sys.modules)"]  # old versions import rich
     ours = set(modules.split()) - set(subprocess.check_output(bare, text=True).split())
     assert [name for name in ours if name.startswith(unwanted)] == []
-
-
-def test_both_parsers_know_the_same_flags():
-    parameters = get_command(app_of(["check"])).commands["check"].params
-    flags = {flag for parameter in parameters for flag in parameter.opts if flag.startswith("-")}
-    assert flags == {*check_request.SWITCHES, *check_request.VALUED}
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        "-",
-        "a=b.edn --json -v",
-        "--model kv --model=set h --verbose",
-        "h --option a=1 --option=b=[2] --workload x --checker y",
-        "h --engine --json --model=",
-        *(f"h {flag} 1.5" for flag in check_request.VALUED),
-    ],
-)
-def test_both_parsers_give_the_same_request(line, monkeypatch):
-    seen = []
-    monkeypatch.setattr(check_options, "run", seen.append)
-    invoke(["check", *line.split()])
-    assert seen == [check_request.parse(line.split())]
-
-
-@pytest.mark.parametrize("line", ["", "a b", "h --help", "h --model", "h --json=1", "h --budget-s x", "-- h"])
-def test_other_arguments_are_left_to_typer(line):
-    assert check_request.parse(line.split()) is None
