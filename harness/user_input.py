@@ -12,7 +12,6 @@ from typing import Any
 import msgspec
 
 from harness.errors import UsageError, nearest, one_line
-from splitbrain_io import strict_yaml
 from splitbrain_io.user_files import load_yaml, read_text
 
 __all__ = ["decode", "in_words", "load_yaml", "read_text"]
@@ -55,7 +54,7 @@ def decode[T](data: Any, kind: type[T], source: str, fields: Callable[[str], Ite
     are used for suggestions. A number may be in quotes.
     """
     try:
-        return strict_yaml.convert(data, kind)
+        return msgspec.convert(data, kind, strict=False)
     except msgspec.ValidationError as e:
         raise UsageError(one_line(f"{source}: {in_words(str(e), fields)}")) from e
     except RecursionError as e:
@@ -81,6 +80,8 @@ def in_words(message: str, fields: Callable[[str], Iterable[str]]) -> str:
     if enum := _ENUM.fullmatch(what):
         value = enum["value"].strip("'")
         return f"{prefix}unknown value {value!r}{nearest(value, fields(place))}"
+    if re.fullmatch(r"Expected `[^`]*\bstr\b[^`]*`, got `bool`", what):
+        what += "; put words such as yes, no, on and off in quotes"
     for word, plain in WORDS.items():
         what = what.replace(word, plain)
     return prefix + what[:1].lower() + what[1:]

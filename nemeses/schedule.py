@@ -415,7 +415,7 @@ def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
     if isinstance(data, dict) and "faults" in data:
         data["faults"] = with_plain_parameters(data["faults"], f"{source}: faults")
     try:
-        schedule = strict_yaml.convert(data, Schedule)
+        schedule = msgspec.convert(data, Schedule, strict=False)
     except msgspec.ValidationError as e:
         raise MalformedScheduleError(f"{source}: {_one_line(e)}") from e
     check_faults(schedule.faults, f"{source}: faults")

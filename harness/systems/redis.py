@@ -204,6 +204,11 @@ sentinel parallel-syncs {group} 1
 """
 
 
+def _appendfsync(config: Mapping[str, Any]) -> Any:
+    value = config.get("appendfsync", APPENDFSYNC[0])
+    return "no" if value is False else value  # YAML reads `no` without quotes as a boolean
+
+
 class Redis(Adapter):
     name = "redis"
     requests = frozenset({"read", "write", "cas", "txn", "add"})
@@ -219,7 +224,7 @@ class Redis(Adapter):
         super().check(config)
         for key, value in config.items():
             if key == "appendfsync":
-                if value not in APPENDFSYNC:
+                if _appendfsync(config) not in APPENDFSYNC:
                     raise ValueError(f"{key}: expected {', '.join(APPENDFSYNC)}, got {value!r}")
             elif type(value) is not int or value < 1:
                 raise ValueError(f"{key}: expected a number of milliseconds, got {value!r}")
@@ -235,7 +240,7 @@ class Redis(Adapter):
             **common,
             port=PORT,
             replicaof="" if place.first else f"replicaof {first} {PORT}",
-            appendfsync=place.config.get("appendfsync", APPENDFSYNC[0]),
+            appendfsync=_appendfsync(place.config),
         )
         sentinel_conf = SENTINEL_CONF.format(
             **common,
