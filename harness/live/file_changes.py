@@ -7,20 +7,16 @@ are called at short intervals instead.
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import math
-import os
-import struct
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, suppress
 from pathlib import Path
+
+lazy from inotify_simple import INotify, flags
 
 from splitbrain_io.platforms import is_linux
 
-IN_MODIFY = 0x2
-EVENT = struct.Struct("iIII")
-"""the fixed part of an inotify event: watch, mask, cookie, and the length of the name that follows"""
 GAP_S = 0.005
 """the shortest time between two calls of a function, however much the nodes write"""
 POLL_S = 0.02
@@ -33,7 +29,7 @@ class FileChanges:
 
     def __init__(self, folders: Iterable[Path]) -> None:
         self._folders = list(folders)
-        self._callbacks: list[tuple[bytes, Callable[[], None]]] = []
+        self._callbacks: list[tuple[str, Callable[[], None]]] = []
 
     def on(self, prefix: str, callback: Callable[[], None], gap_s: float = 0.0) -> None:
         """Call ``callback`` after a file whose name begins with ``prefix`` may have changed.
@@ -48,51 +44,48 @@ class FileChanges:
                 callback()
                 called = time.monotonic()
 
-        self._callbacks.append((os.fsencode(prefix), call))
+        self._callbacks.append((prefix, call))
 
     async def follow(self) -> None:
         """Call the functions until this coroutine is cancelled."""
-        descriptor = _inotify(self._folders)
+        inotify = _inotify(self._folders)
         loop = asyncio.get_running_loop()
         try:
             while True:
-                if descriptor is None:
+                if inotify is None:
                     await asyncio.sleep(POLL_S)
                 else:
-                    await self._follow_until(descriptor, loop.time() + RECHECK_S)
+                    await self._follow_until(inotify, loop.time() + RECHECK_S)
                 for _, callback in self._callbacks:
                     callback()
         finally:
-            if descriptor is not None:
-                os.close(descriptor)
+            if inotify is not None:
+                inotify.close()
 
-    async def _follow_until(self, descriptor: int, deadline: float) -> None:
+    async def _follow_until(self, inotify: INotify, deadline: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout_at(deadline):
                 while True:
-                    await _until_readable(descriptor)
-                    names = set(_names(os.read(descriptor, 1 << 16)))
+                    await _until_readable(inotify.fileno())
+                    names = {event.name for event in inotify.read(timeout=0)}
                     for prefix, callback in self._callbacks:
                         if any(name.startswith(prefix) for name in names):
                             callback()
                     await asyncio.sleep(GAP_S)
 
 
-def _inotify(folders: Iterable[Path]) -> int | None:
-    """Return a descriptor from which the changes in all these folders can be read; None if that is impossible."""
+def _inotify(folders: Iterable[Path]) -> INotify | None:
+    """Start to watch all these folders. Return None if that is impossible."""
     if not is_linux():
         return None
-    libc = ctypes.CDLL(None)
-    descriptor: int = libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
-    if descriptor < 0:
-        return None
-    for folder in folders:
-        with suppress(OSError):  # the watch then fails too
+    with suppress(OSError), ExitStack() as on_failure:
+        inotify = on_failure.enter_context(INotify())
+        for folder in folders:
             folder.mkdir(parents=True, exist_ok=True)
-        if libc.inotify_add_watch(descriptor, os.fsencode(folder), IN_MODIFY) < 0:
-            os.close(descriptor)
-            return None
-    return descriptor
+            inotify.add_watch(folder, flags.MODIFY)
+        on_failure.pop_all()
+        return inotify
+    return None
 
 
 async def _until_readable(descriptor: int) -> None:
@@ -103,11 +96,3 @@ async def _until_readable(descriptor: int) -> None:
         await readable.wait()
     finally:
         loop.remove_reader(descriptor)
-
-
-def _names(events: bytes) -> Iterator[bytes]:
-    offset = 0
-    while offset < len(events):
-        length = EVENT.unpack_from(events, offset)[3]
-        offset += EVENT.size + length
-        yield events[offset - length : offset]

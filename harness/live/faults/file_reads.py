@@ -7,20 +7,17 @@ Neither tells who has read, so the harness must not read a file while it is watc
 
 from __future__ import annotations
 
-import ctypes
-import os
 import shlex
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from harness.live.file_changes import EVENT
+lazy from inotify_simple import INotify, flags
+
 from harness.live.remote.port import Remote
 from splitbrain_io.platforms import is_linux
 
-IN_ACCESS, IN_CLOSE_NOWRITE, IN_OPEN, IN_DELETE_SELF = 0x1, 0x10, 0x20, 0x400
-IN_UNMOUNT, IN_Q_OVERFLOW = 0x2000, 0x4000
 ALL_WATCHES = -1
 """the watch of an event that concerns the whole queue"""
 UNREAD = 1
@@ -58,21 +55,22 @@ class ReadWatch:
 
     def close(self) -> None:
         if self._inotify is not None:
-            os.close(self._inotify)
+            self._inotify.close()
             self._inotify = None
 
     def _was_read(self, name: str, now: Status | None) -> bool | None:
         before, watch = self._before.get(name), self._watches[name]
         if before is None:
             return None
-        events = 0 if watch is None else self._events[watch] | self._events[ALL_WATCHES]
+        mask = 0 if watch is None else self._events[watch] | self._events[ALL_WATCHES]
+        events = {flag.name for flag in flags.from_mask(mask)} if mask else set()
         # An empty file has nothing to read, so it is enough to open it for reading.
-        if events & IN_ACCESS or (events & IN_CLOSE_NOWRITE and not before.size):
+        if "ACCESS" in events or ("CLOSE_NOWRITE" in events and not before.size):
             return True
-        is_same_file = now is not None and now.inode == before.inode and not events & IN_DELETE_SELF
+        is_same_file = now is not None and now.inode == before.inode and "DELETE_SELF" not in events
         if self._has_access_times and now is not None and is_same_file:
             return now.accessed != before.accessed
-        may_have_missed = watch is None or events & (IN_OPEN | IN_UNMOUNT | IN_Q_OVERFLOW)
+        may_have_missed = watch is None or events & {"OPEN", "UNMOUNT", "Q_OVERFLOW"}
         return None if may_have_missed else False
 
     # --- access times ---------------------------------------------------------------------------------------
@@ -111,19 +109,17 @@ class ReadWatch:
     def _add_watch(self, name: str) -> int | None:
         if self._inotify is None:
             return None
-        path = os.fsencode(f"{self._folder}/{name}")
-        mask = IN_ACCESS | IN_CLOSE_NOWRITE | IN_OPEN | IN_DELETE_SELF
-        watch: int = ctypes.CDLL(None).inotify_add_watch(self._inotify, path, mask)
-        return watch if watch >= 0 else None
+        mask = flags.ACCESS | flags.CLOSE_NOWRITE | flags.OPEN | flags.DELETE_SELF
+        with suppress(OSError):
+            return int(self._inotify.add_watch(f"{self._folder}/{name}", mask))
+        return None
 
     def _collect_events(self) -> None:
-        with suppress(BlockingIOError):
-            while self._inotify is not None:
-                # The events of a watched file carry no name, so all have the same length.
-                for watch, mask, _, _ in EVENT.iter_unpack(os.read(self._inotify, 1 << 16)):
-                    self._events[watch] |= mask
+        for event in self._inotify.read(timeout=0) if self._inotify else ():
+            self._events[event.wd] |= event.mask
 
 
-def _new_inotify() -> int | None:
-    descriptor: int = ctypes.CDLL(None).inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC) if is_linux() else -1
-    return descriptor if descriptor >= 0 else None
+def _new_inotify() -> INotify | None:
+    with suppress(OSError):  # the user may have too many instances
+        return INotify() if is_linux() else None
+    return None
