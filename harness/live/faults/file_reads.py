@@ -44,8 +44,8 @@ class ReadWatch:
         self._before = self._statuses(remote, names)
         self._inotify = _new_inotify() if is_local else None
         self._watches = {name: self._add_watch(name) for name in names}
-        self._events: defaultdict[int, int] = defaultdict(int)
-        """inotify's watch -> the mask of its events so far"""
+        self._events: defaultdict[int, set[str]] = defaultdict(set)
+        """inotify's watch -> the names of its events so far"""
 
     def reads(self, remote: Remote) -> dict[str, bool | None]:
         """Return whether each file has been read so far; None if that cannot be observed."""
@@ -62,8 +62,7 @@ class ReadWatch:
         before, watch = self._before.get(name), self._watches[name]
         if before is None:
             return None
-        mask = 0 if watch is None else self._events[watch] | self._events[ALL_WATCHES]
-        events = {flag.name for flag in flags.from_mask(mask)} if mask else set()
+        events = set() if watch is None else self._events[watch] | self._events[ALL_WATCHES]
         # An empty file has nothing to read, so it is enough to open it for reading.
         if "ACCESS" in events or ("CLOSE_NOWRITE" in events and not before.size):
             return True
@@ -116,7 +115,7 @@ class ReadWatch:
 
     def _collect_events(self) -> None:
         for event in self._inotify.read(timeout=0) if self._inotify else ():
-            self._events[event.wd] |= event.mask
+            self._events[event.wd] |= {flag.name for flag in flags.from_mask(event.mask)}
 
 
 def _new_inotify() -> INotify | None:
