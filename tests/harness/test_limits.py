@@ -12,6 +12,7 @@ from rich.table import Table
 
 from checkers.formats import _plain
 from harness.campaigns.defining import campaign
+from harness.systems.redis import ADAPTER
 from nemeses.schedule import MalformedScheduleError, parse_yaml
 from splitbrain_io import strict_yaml
 from splitbrain_io.screen import Screen
@@ -39,7 +40,7 @@ def test_aliases_have_a_limit(form: str, call: Call) -> None:
     [
         ("name: x\ndefaults:\n\tnodes: 3\n", "c.yaml:3: invalid YAML"),
         ("name: x\ndefaults:\n  nodes: 3\n\trate: 5\n", "c.yaml:4: invalid YAML"),
-        ("name: x\ndefaults:\n\xa0\xa0nodes: 3\n", r"\xa0\xa0nodes"),
+        ("name: x\ndefaults:\n\xa0\xa0nodes: 3\n", "defaults: expected a mapping"),
         ("name:\xa0x\nseeds: [1]\n", "c.yaml:2: invalid YAML"),
         ("name: x\nseeds:\n  -\xa01\n", "seeds: expected"),
         ("name: no\n", "in quotes"),
@@ -101,3 +102,9 @@ def test_everything_on_the_rich_console_is_escaped() -> None:
     Screen(file=out, markup=False).print(table, "c\x9b")
     assert r"a\u001b[2Jb" in out.getvalue()
     assert r"c\u009b" in out.getvalue()
+
+
+def test_redis_takes_no_without_quotes() -> None:
+    ADAPTER.check(strict_yaml.load("appendfsync: no"))
+    with pytest.raises(ValueError, match="appendfsync"):
+        ADAPTER.check(strict_yaml.load("appendfsync: yes"))
