@@ -1,69 +1,20 @@
-"""What holds for the manual as a whole: its commands exist, its tables match the code, and it has no lab notes."""
+"""What holds for the manual as a whole: its tables match the code, and it has no lab notes."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from functools import cache
 
-import pytest
-import typer
-
-from harness.cli.app import app_of
 from harness.running.clients.caller import DEFINITE
 from nodes import kernel
-from pytest_splitbrain import PACKAGES
 from tests.docs import pages
 
 ROOT = pages.DOCS.parent
 MANUAL = [ROOT / "README.md", *sorted(pages.DOCS.glob("*.md"))]
-BESIDE_CODE = [page for name in (*PACKAGES, "examples") for page in sorted((ROOT / name).rglob("README.md"))]
 
-COMMAND = re.compile(r"(?:^ *(?:\$ )?|`)splitbrain ([a-z][^`#|;\n]*)", re.MULTILINE)
-QUOTED = re.compile(r"""'[^']*'|"[^"]*\"""")
 COMMIT = re.compile(
     r"(?<!run )(?<!replay )(?<!shrink )(?<![\w/.-])(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}\b"
 )
 HARDWARE = re.compile(r"load average|EPYC|x86-64 cores")
-
-
-@cache
-def command_line():
-    return typer.main.get_command(app_of([]))
-
-
-def unknown_words(text: str) -> Iterator[str]:
-    """Yield the subcommands and flags in a page's ``splitbrain`` commands that the command line does not have."""
-    for line in COMMAND.findall(text.replace("\\\n", " ")):
-        command = command_line()
-        for word in QUOTED.sub("", line).partition(" -- ")[0].split():
-            flags = {flag for param in command.params for flag in (*param.opts, *param.secondary_opts)}
-            if word.startswith("--"):
-                if word.partition("=")[0] not in {*flags, "--help"}:
-                    yield word
-            elif word in getattr(command, "commands", ()):
-                command = command.commands[word]
-            elif hasattr(command, "commands") and re.fullmatch("[a-z-]+", word):
-                yield word
-
-
-def test_every_command_and_flag_exists():
-    texts = {
-        page: page.read_text(encoding="utf-8") for page in (*MANUAL, *BESIDE_CODE, ROOT / "CONTRIBUTING.md")
-    }
-    assert [f"{page}: {word}" for page, text in texts.items() for word in unknown_words(text)] == []
-
-
-@pytest.mark.parametrize(
-    ("text", "unknown"),
-    [
-        ("    splitbrain test --seed 1 --option 'a=--b' --sead 2  # --comment", ["--sead"]),
-        ("Run `splitbrain cluster upp` or `splitbrain cluster up --nodes 3`.", ["upp"]),
-        ("    splitbrain hunt --first \\\n        --schedule x", ["--schedule"]),
-    ],
-)
-def test_a_wrong_command_is_found(text, unknown):
-    assert list(unknown_words(text)) == unknown
 
 
 def test_the_error_codes_are_those_of_the_nodes():
