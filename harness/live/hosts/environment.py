@@ -120,7 +120,8 @@ def probed(found: Hosts) -> tuple[Facts, ...]:
     """Probe each host's platform and capabilities. The result is cached for the life of the process."""
     key = repr(found)
     if key not in _FACTS:
-        _FACTS[key] = tuple(everywhere(machines(found), _probe))
+        addresses = [] if _same_places(found.hosts) else [host.at for host in found.hosts]
+        _FACTS[key] = tuple(everywhere(machines(found), partial(_probe, addresses)))
     return _FACTS[key]
 
 
@@ -133,9 +134,9 @@ def one_clock(spec: RunSpec) -> bool:
 _FACTS: dict[str, tuple[Facts, ...]] = {}
 
 
-def _probe(machine: Machine) -> Facts:
+def _probe(addresses: Sequence[str], machine: Machine) -> Facts:
     with closing(machine):
-        return machine.probe()
+        return machine.probe([address for address in addresses if address != machine.host.at])
 
 
 def sweep_hosts(path: Path, *, force: bool = False) -> tuple[int, list[str]]:

@@ -17,6 +17,8 @@ import tarfile
 import tempfile
 import time
 import zlib
+from collections.abc import Sequence
+from functools import cached_property
 from pathlib import Path
 from shlex import join, quote
 from typing import NamedTuple
@@ -51,6 +53,13 @@ INSTALL_S = 120.0
 NO_LEASE = 3
 """the exit status of a script that finds something else in place of the run's folder"""
 SUPERVISOR = "harness/live/hosts/supervisor.py"
+IS_NOEXEC = "import os, sys; print(bool(os.statvfs(sys.argv[1]).f_flag & os.ST_NOEXEC))"
+SOURCES = """import socket, sys
+for peer in sys.argv[1:]:
+    with socket.socket(type=socket.SOCK_DGRAM) as route:
+        route.connect_ex((peer, 1))
+        print(route.getsockname()[0], end=" ")"""
+"""a program that prints the source address of the route to each of its arguments, and sends nothing"""
 
 LIVING = """living() {
   read -r s 2>/dev/null < /proc/$1/stat || return 1
@@ -167,12 +176,34 @@ class Machine:
         self._as_root = as_root or station
         self.remote = RetryingRemote(station)
         self.root = RetryingRemote(self._as_root)
-        self.run = f"{host.folder}/run"
-        self.chain = f"{CHAIN}-{zlib.crc32(posixpath.normpath(host.folder).encode()):08X}"
-        """the chain of packet filters, which belongs to the run that has locked the folder"""
         self.packages = packages
         self.ahead_ns: int | None = None
         """the monotonic clock of this machine minus the host's, if it was measured for the whole run"""
+
+    @cached_property
+    def folder(self) -> str:
+        """The absolute path of the work directory. The first use asks the host, unless the hosts file gives one."""
+        given = self.host.folder
+        if posixpath.isabs(given):
+            return given
+        home = checked(self.station, "cd && pwd", repeatable=True).last_line
+        return posixpath.normpath(f"{home}/{given.removeprefix('~')}")
+
+    @property
+    def run(self) -> str:
+        return f"{self.folder}/run"
+
+    @property
+    def chain(self) -> str:
+        """The chain of packet filters, which belongs to the run that has locked the folder."""
+        return f"{CHAIN}-{zlib.crc32(posixpath.normpath(self.folder).encode()):08X}"
+
+    def is_reachable(self) -> bool:
+        try:
+            self.station.run("true", repeatable=True)
+        except RemoteError:
+            return False
+        return True
 
     def close(self) -> None:
         self.station.close()
@@ -180,9 +211,12 @@ class Machine:
 
     # --- before the run -------------------------------------------------------------------------------------
 
-    def probe(self) -> Facts:
-        """Query the host's platform and capabilities. Fails without retrying if the host is unreachable."""
-        folder = self.host.folder
+    def probe(self, peers: Sequence[str] = ()) -> Facts:
+        """Query the host's platform and capabilities. Fails without retrying if the host is unreachable.
+
+        Packet filters need the host to reach the IPv4 addresses ``peers`` from its own ``address``.
+        """
+        folder = self.folder
         output = checked(
             self.station,
             f"mkdir -p {quote(folder)} && cd {quote(folder)} || exit 1\n"
@@ -202,7 +236,25 @@ class Machine:
         major, minor, suffix = python.split()
         if (int(major), int(minor)) < PYTHON_MIN:
             raise RemoteError(f"{self.name}: python3 is version {major}.{minor}; expected 3.11 or newer")
-        return Facts(f"{major}.{minor}", suffix, machine, boot, self._no_filters(uid == "0"))
+        if self._python(IS_NOEXEC, folder) == "True":
+            raise RemoteError(
+                f"{self.name}: {folder} is on a file system that is mounted noexec, so nodes cannot load their "
+                "libraries; set another `folder` in the hosts file, such as ~/splitbrain"
+            )
+        no_filters = self._no_filters(uid == "0") or self._other_sources(peers)
+        return Facts(f"{major}.{minor}", suffix, machine, boot, no_filters)
+
+    def _python(self, program: str, *arguments: str) -> str:
+        return checked(self.station, join(["python3", "-c", program, *arguments]), repeatable=True).last_line
+
+    def _other_sources(self, peers: Sequence[str]) -> str:
+        """Say from which other addresses than its own the host connects to its peers, if it does."""
+        others = set(self._python(SOURCES, *peers).split()) - {self.host.at} if peers else ()
+        if not others:
+            return ""
+        return (
+            f"{self.name} connects from {', '.join(sorted(others))}, and not from its address {self.host.at}"
+        )
 
     def _no_filters(self, root: bool) -> str:
         if self.host.sudo:
@@ -223,7 +275,7 @@ class Machine:
 
         Only a lease shows that a directory is a run's. All others may be the user's.
         """
-        folder = quote(self.host.folder)
+        folder = quote(self.folder)
         listing = self.station.run(
             f"cd {folder} 2>/dev/null || exit 0\n"
             'for r in run run-*; do [ -d "$r" ] && echo "$r $(cat "$r/lease" 2>/dev/null)"; done; true',
@@ -238,8 +290,8 @@ class Machine:
                 continue
             if name in ("run", lease.draft) and (lease.dead or force):
                 if name == "run":  # first, because the next run may take the chain once the lock is gone
-                    self._clear_filters(CHAIN if lease.namespace is None else self.chain)
-                self._clean(f"{self.host.folder}/{name}")
+                    self.clear_filters(CHAIN if lease.namespace is None else self.chain)
+                self._clean(f"{self.folder}/{name}")
                 swept += 1
         return swept
 
@@ -248,7 +300,7 @@ class Machine:
         text = msgspec.json.encode(lease).decode()
         new = lease.draft
         done = self.remote.run(
-            f"cd {quote(self.host.folder)} && umask 077 && "
+            f"cd {quote(self.folder)} && umask 077 && "
             f'if [ "$(cat run/lease 2>/dev/null)" = {quote(text)} ]; then exit 0; fi\n'
             f"rm -rf {new} && mkdir {new} && printf %s {quote(text)} > {new}/lease\n"
             f"[ -s {new}/lease ] && mv -T {new} run 2>/dev/null && exit 0\n"
@@ -263,9 +315,7 @@ class Machine:
             try:
                 other = msgspec.json.decode(done.text.strip(), type=Lease)
             except msgspec.MsgspecError:
-                raise RemoteError(
-                    f"{self.name}: cannot write to {self.host.folder}: {done.last_line}"
-                ) from None
+                raise RemoteError(f"{self.name}: cannot write to {self.folder}: {done.last_line}") from None
             raise RemoteError(
                 f"{self.name} is in use by run {other.run} (process {other.pid} on {other.machine}). If that "
                 "run has ended, release the host with: splitbrain cluster sweep --hosts FILE --force"
@@ -294,7 +344,7 @@ class Machine:
 
     def install(self, archive: Path, digest: str) -> None:
         """Install the packages that nodes need, unless the host has them already."""
-        self.packages = f"{self.host.folder}/nodes-{digest}"
+        self.packages = f"{self.folder}/nodes-{digest}"
         target, run = quote(self.packages), quote(self.run)
         if not self.remote.run(f"test -e {target}/{SUPERVISOR}", repeatable=True).status:
             return
@@ -370,12 +420,14 @@ class Machine:
     # --- after the run --------------------------------------------------------------------------------------
 
     def collect(self, node: str, folder: Path) -> None:
-        """Fetch a dead node's data and log."""
+        """Fetch a dead node's data and log, if it was ever started."""
         place = quote(f"{self.run}/{node}")
         packed = f"{self.run}/{node}.tar.gz"
+        if self.station.run(f"test -d {place}/data", repeatable=True).status:
+            return
         checked(
             self.station,
-            f"cd {place} 2>/dev/null || exit 0\ntouch stderr.log; tar czf {quote(packed)} data stderr.log",
+            f"cd {place} || exit 1\ntouch stderr.log; tar czf {quote(packed)} data stderr.log",
             timeout_s=INSTALL_S,
             repeatable=True,
         )
@@ -396,7 +448,7 @@ class Machine:
     def _clean(self, run: str) -> None:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
-    def _clear_filters(self, chain: str) -> None:
+    def clear_filters(self, chain: str) -> None:
         """Remove the harness's packet filters, ignoring errors: a user who cannot remove rules cannot have added
         any.
         """

@@ -22,6 +22,7 @@ from harness.live import protocol_files, signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.faults.firewall import Firewall
 from harness.live.hosts.host import Facts, Lease, Machine
+from harness.live.hosts.lost_hosts import LostHosts
 from harness.live.hosts.node import LOOPBACK, HostRunner
 from harness.live.hosts.relays import Relays
 from harness.live.leftovers import scratch
@@ -72,7 +73,7 @@ class Fleet:
         self._book = {n: (m.host.at, m.host.peer_port) for n, m in self._machines.items()}
         self._secret = secret_of(subject)
         self._held: list[str] = []
-        self._lost: dict[str, str] = {}
+        self.lost_hosts = LostHosts(found.machines)
         self._troubles: dict[str, str] = {}
         """node -> the last error that was reported about its host"""
         self.given_up = False
@@ -137,11 +138,15 @@ class Fleet:
         try:
             for name in () if self.given_up else self._held:
                 machine = self._machines[name]
-                if name in self._lost:
+                is_lost = name in self.lost_hosts.nodes
+                if is_lost and not machine.is_reachable():
                     say_error(f"{machine.name} was not cleaned up; to clean it up, run: {self._found.sweep}")
                     continue
                 try:
-                    machine.collect(name, self._folder / "nodes" / name)
+                    if is_lost:  # the firewall has left it out, and its node may still be writing
+                        machine.clear_filters(machine.chain)
+                    else:
+                        machine.collect(name, self._folder / "nodes" / name)
                     machine.leave()
                 except (RemoteError, OSError) as e:
                     say_error(str(e))
@@ -185,18 +190,19 @@ class Fleet:
 
     async def reached(self, name: str) -> None:
         self._troubles.pop(name, None)
-        if self._lost.pop(name, None) is not None:
+        if name in self.lost_hosts.nodes:
+            self.lost_hosts.nodes.remove(name)
             self._warn(f"{self._machines[name].name}: reachable again")
             if self.firewall is not None:
                 await self.firewall.rebuilt(name)
 
     def troubled(self, name: str, why: str) -> None:
-        if name not in self._lost and self._troubles.get(name) != why:
+        if name not in self.lost_hosts.nodes and self._troubles.get(name) != why:
             self._troubles[name] = why
             self._warn(why)
 
     def lost(self, name: str, why: str) -> None:
-        self._lost[name] = why
+        self.lost_hosts.add(name)
         self._warn(f"node {name} is considered down, and the run continues: {why}")
         if self.firewall is not None:
             self.firewall.gone(name)
@@ -251,7 +257,9 @@ async def clustered(
         if fleet.proxies is not None:
             await fleet.proxies.open()
         members = [fleet.member(name) for name in subject.spec.node_names()]
-        cluster = LiveCluster(subject, able, members, hear, fleet.proxies, fleet.firewall)
+        cluster = LiveCluster(
+            subject, able, members, hear, fleet.proxies, fleet.firewall, operators=[fleet.lost_hosts]
+        )
         cluster.means = fleet.means
         cluster.spawn(fleet.monitor())
         yield cluster

@@ -35,7 +35,7 @@ class Access(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class Host(Access, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """A host for one node. ``address`` is how other nodes reach it (``host`` if not given); ``folder`` is
-    where Splitbrain keeps its files on the host.
+    where Splitbrain keeps its files on the host. Unless it is absolute, it is in the user's home directory.
 
     ``sudo``: scripts run as root, through ``sudo -n``. The node listens on the address ``bind``. Without ``bind`` it
     listens on all IPv6 addresses of the host if ``address`` is an IPv6 address, and otherwise on all IPv4 addresses.
@@ -86,6 +86,9 @@ def read_hosts(path: Path) -> Hosts:
     twice = next((name for name in names if names.count(name) > 1), None)
     if twice is not None:
         raise UsageError(f"{path}: hosts: {twice!r} is listed twice")
+    for host in found.hosts:
+        if host.folder.startswith("~") and host.folder.partition("/")[0] != "~":
+            raise UsageError(f"{path}: {host.name}: folder: expected ~/ or no ~, got {host.folder!r}")
     return found
 
 

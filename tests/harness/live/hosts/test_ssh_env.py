@@ -18,7 +18,10 @@ import msgspec
 import pytest
 import yaml
 
+from checkers.faults import faults as recorded_faults
+from checkers.history import read
 from harness.cli import main as command_line
+from harness.diagnosis.run_summary import warned
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.live.hosts.environment import hosts_of, no_filters, sweep_hosts
@@ -27,6 +30,7 @@ from harness.live.hosts.node import HostRunner
 from harness.planning.plan import check_spec, looked_up
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
+from harness.running.verdict.lost_hosts import lost_hosts
 from nemeses.fault import Fault
 from nemeses.registry import FAMILIES
 from nemeses.schedule import Schedule
@@ -151,6 +155,61 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
     # the start in vain is nothing that the node did
     assert "panic" not in [kind for kind, _ in notes]
     assert nothing_left(hosts)
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("namespaces", "sshd")
+def test_a_node_that_was_paused_when_its_host_was_lost_is_restarted(hosts: Hosts, tmp_path: Path) -> None:
+    def set_link(state: str) -> None:
+        subprocess.run(["ip", "-n", hosts.switch, "link", "set", "v0", state], check=True)
+
+    async def main(cluster: LiveCluster) -> None:
+        await Client(cluster).patient("n0", type="write", key=1, value=5)
+        await cluster.pause("n0")
+        set_link("down")
+        try:
+            await until(lambda: not cluster.up("n0"))
+            await cluster.resume("n0")
+        finally:
+            set_link("up")
+        await until(lambda: cluster.serving("n0"))
+        assert (await Client(cluster, "c2").patient("n0", type="read", key=1))["value"] == 5
+
+    cluster = live_on(hosts, main, tmp_path / "run", nodes=1)
+    assert "host0" in warned(lost_hosts(cluster.figures()["lost_hosts"]))[0].why
+    assert nothing_left(hosts)
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("namespaces", "sshd")
+def test_a_partition_stops_a_host_that_connects_from_another_address(hosts: Hosts, tmp_path: Path) -> None:
+    second = f"{hosts.prefix}.200"
+    subprocess.run(["ip", "-n", hosts.space(0), "address", "add", f"{second}/24", "dev", "eth0"], check=True)
+    listed = yaml.safe_load(hosts.file.read_text())
+    listed["hosts"][0]["address"] = second
+    (path := tmp_path / "hosts.yaml").write_text(yaml.safe_dump(listed))
+    assert not no_filters(hosts_of(spec_on(hosts.file, nodes=3)))
+    assert mentions(no_filters(hosts_of(spec_on(path, nodes=3))), "host0", hosts.address(0), second)
+    cut = [fault(500, 2500, "partition:explicit", ("n0",))]
+    played(path, tmp_path / "run", cut, nodes=3, time_limit=3, system="gossip", workload="g-set")
+    (partition,) = recorded_faults(read(tmp_path / "run" / "history.jsonl"))
+    assert partition.took_effect
+    assert partition.evidence["refused"]["n0>n1"] + partition.evidence["refused"]["n0>n2"] > 0
+
+
+@pytest.mark.needs("namespaces", "sshd")
+def test_a_noexec_directory_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
+    inside = ["nsenter", "-t", str(hosts.daemons[0].pid), "-m"]
+    (mounted := tmp_path / "mounted").mkdir()
+    listed = yaml.safe_load(hosts.file.read_text())
+    listed["hosts"][0]["folder"] = str(mounted)
+    (path := tmp_path / "hosts.yaml").write_text(yaml.safe_dump(listed))
+    subprocess.run([*inside, "mount", "-t", "tmpfs", "-o", "noexec,size=100m", "tmpfs", mounted], check=True)
+    try:
+        with pytest.raises(UsageError, match=r"^host0: .*noexec.*`folder`"):
+            check_spec(spec_on(path, nodes=1))
+    finally:
+        subprocess.run([*inside, "umount", mounted], check=True)
 
 
 @pytest.mark.parametrize(
