@@ -37,6 +37,7 @@ LIBRARIES = {"msgspec": "msgspec", "cryptography": "cryptography", "cffi": "_cff
 SIGNING = frozenset({"cryptography", "cffi"})
 
 _LINUX = re.compile(r"-([a-z0-9_]+)-linux-(gnu|musl)")
+_ABI = re.compile(r"\.cpython-(\d+)(t?)")
 _WHEELS = {"gnu": "manylinux2014", "musl": "musllinux_1_2"}
 """C library, as Python names it in a platform -> the tag of wheels (binary packages) for it"""
 _UV_PLATFORMS = {"gnu": "manylinux2014", "musl": "unknown-linux-musl"}
@@ -125,20 +126,25 @@ def vendor(packages: Path, python: str, suffix: str, libraries: Iterable[str] = 
 def _installer(suffix: str) -> list[str]:
     """Return a command that installs wheels for the platform of ``suffix``. Raises ValueError.
 
-    An environment that uv made has no pip. Then uv is preferred, because it knows the user's package index.
+    An environment that uv made has no pip. Then uv is preferred, because it knows the user's package index. But it
+    can download for a free-threaded Python only if it runs on one, and the reverse.
     """
     linux = _LINUX.search(suffix)
     install = ["install", *(["--platform", f"{_WHEELS[linux[2]]}_{linux[1]}"] if linux else [])]
+    abi = _ABI.match(suffix)
+    install += ["--abi", f"cp{abi[1]}{abi[2]}"] if abi else []
+    has_our_threading = bool(abi and abi[2]) == bool(sysconfig.get_config_var("Py_GIL_DISABLED"))
     if importlib.util.find_spec("pip"):
         return [sys.executable, "-m", "pip", *install]
-    if uv := shutil.which("uv"):
+    if has_our_threading and (uv := shutil.which("uv")):
         where = ["--python-platform", f"{linux[1]}-{_UV_PLATFORMS[linux[2]]}"] if linux else []
         return [uv, "pip", "install", "--python", sys.executable, *where]
     for wheel in Path(sysconfig.get_path("stdlib")).glob("ensurepip/_bundled/pip-*.whl"):
         return [sys.executable, str(wheel / "pip"), *install]
     if pip := shutil.which("pip3"):
         return [pip, *install]
-    raise ValueError("its Python differs from this one, so pip or uv must download packages; install either")
+    installers = "pip or uv" if has_our_threading else "pip"
+    raise ValueError(f"its Python differs from this one; install {installers} to download packages for it")
 
 
 def libraries_of(system: System) -> tuple[str, ...]:

@@ -34,6 +34,15 @@ def test_an_installer_on_the_path_downloads_for_the_target(tmp_path, monkeypatch
     assert f"--python-version 3.99 --target {tmp_path} msgspec=={version('msgspec')}" in asked
 
 
+def test_pip_downloads_the_wheels_of_a_free_threaded_python(tmp_path, monkeypatch):
+    for name in ("uv", "pip3"):
+        (tmp_path / name).touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(packages.sysconfig, "get_path", lambda _: tmp_path)
+    command = packages._installer(".cpython-314t-x86_64-linux-gnu.so")
+    assert (command[0], command[-2:]) == (str(tmp_path / "pip3"), ["--abi", "cp314t"])
+
+
 def test_the_wheel_in_the_standard_library_serves_as_pip(tmp_path, monkeypatch):
     bundled = tmp_path / "ensurepip" / "_bundled"
     (bundled / "pip-1.0.whl" / "pip").mkdir(parents=True)
