@@ -255,7 +255,7 @@ class ZooKeeper(Adapter):
         mode, zxid = re.search(r"Mode: (\w+)", status), re.search(r"Zxid: 0x([0-9a-f]+)", status)
         if mode is None or zxid is None:
             return []  # the server is not currently serving requests
-        return [role(leads=mode[1] == "leader", term=int(zxid[1], 16) >> 32)]
+        return [role(leads=mode[1] in ("leader", "standalone"), term=int(zxid[1], 16) >> 32)]
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
         return led(seen)

@@ -1,4 +1,4 @@
-"""The ZooKeeper client's compare-and-set, against a server whose own copy lags."""
+"""The ZooKeeper client's compare-and-set against a server whose own copy lags, and the adapter's probe."""
 
 import asyncio
 from pathlib import Path
@@ -25,6 +25,14 @@ class LaggingSession:
         if key != zookeeper.FENCE and self.is_contended:
             raise zookeeper.ZooError(zookeeper.Code.BAD_VERSION)
         self.data = b"2" if key == zookeeper.FENCE else data
+
+
+@pytest.mark.parametrize(("mode", "is_formed"), [("standalone", True), ("leader", True), ("follower", False)])
+def test_a_single_server_leads(mode, is_formed):
+    place = Place("n0", {"n0": "127.0.0.1"}, Path(), {})
+    with patch.object(zookeeper, "ask_word", return_value=f"Zxid: 0x5\nMode: {mode}\n"):
+        (event,) = asyncio.run(zookeeper.ADAPTER.probe(place, zookeeper.ZooClient(place)))
+    assert zookeeper.ADAPTER.formed({"n0": {event.kind: event.data}}) == is_formed
 
 
 def cas(expected, *, is_contended=False):
