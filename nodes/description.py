@@ -333,7 +333,7 @@ class System(msgspec.Struct, frozen=True):
     checker_options: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_settings
     """``(n, config)``: options for the checkers in ``monitors``"""
     defaults: Mapping[str, Any] = {}
-    """defaults of ``splitbrain test``: a ``workload``, a ``config``, and the ``faults`` of a run that sets none"""
+    """defaults of a run: a ``workload``, a ``config``, and the ``faults`` of a run that sets none"""
     groups: Sequence[Group] = ()
     """named groups of nodes; without any, a run has identical nodes named n0, n1 and so on"""
     needs: Needs | None = None

@@ -40,7 +40,7 @@ with own_packages():
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signatures, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
-    from harness.planning.fields import HUNT, HUNT_FIELDS, PYTHON, resolve
+    from harness.planning.fields import HUNT_FIELDS, resolve, resolve_base
     from harness.planning.functions import PARAMETERS
     from harness.planning.options import warn_of_unused
     from harness.planning.spec import RunSpec
@@ -49,6 +49,7 @@ with own_packages():
     from harness.running.run import execute
     from harness.shrinking import inspection
     from harness.shrinking.experiments import experiment
+    from harness.shrinking.regression import is_regression_run
     from harness.shrinking.search import report_with_messages
     from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
@@ -190,6 +191,9 @@ def run(
     **fields: Any,
 ) -> Outcome:
     """Execute one run and check it. ``fields`` are those of a campaign's run. Raises UsageError."""
+    caller = sys._getframe(2)  # noqa: SLF001 (the frame between is that of ``brief_errors``)
+    if is_regression_run(caller.f_globals, seed):
+        fields.setdefault("exact", True)
     with own_packages():
         fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
         planned = plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
@@ -393,7 +397,7 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
     plain = _plain(fields | functions, command)
     name = slug(Path(str(plain.get("bin") or shown)).stem)
     stated = {"name": name, **plain, "system": system, "invariants": named}
-    return resolve(stated, HUNT if command == "hunt" else PYTHON, command)
+    return resolve_base(stated, command)[0] if command == "hunt" else resolve(stated, command)
 
 
 def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from harness.cli.cluster_table import show, tabulated
 from harness.cli.common import DEFAULT_STORE, BugOption, ImageOption, StoreOption, say
 from harness.errors import OK, UsageError, as_usage_error, nearest, one_line
 from harness.planning.clones import reject_other_copy
-from harness.planning.fields import PYTHON, resolve, split_names
+from harness.planning.fields import resolve_base, split_names
 from harness.planning.flags import parse_pairs
 from harness.planning.options import warn_of_unused
 from harness.planning.promises import default_workload
@@ -98,7 +98,7 @@ def up(
     if sut.can_simulate:
         _check_protocol(sut, bug, options.get("config", {}))
         fields |= _protocol_fields(sut, nodes or NODES, env or _default_env(system))
-    spec = resolve(_given(fields), PYTHON, "cluster up")
+    spec, _ = resolve_base(_given(fields), "cluster up")
     warn_of_unused([spec], sut)
     _remove_ended_legacy_cluster(name, spec.env, store)
     create_root(store)

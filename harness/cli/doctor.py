@@ -24,7 +24,7 @@ from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.orchestration import listed_names
 from harness.hunting.preparing.setup_mistakes import with_advice
 from harness.live import slow_starts
-from harness.planning.fields import HUNT, HUNT_FIELDS, resolve
+from harness.planning.fields import HUNT_FIELDS, resolve_base
 from harness.planning.flags import HUNT_FLAGS, parse_pairs
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
@@ -162,7 +162,7 @@ def _check(
 
 
 def _spec(fields: dict[str, Any]) -> RunSpec:
-    spec = resolve(fields, HUNT, "doctor")
+    spec, _ = resolve_base(fields, "doctor")
     spec.name = slug(Path(spec.bin or fields["system"]).stem)
     warn_of_unused([spec])
     return spec

@@ -55,8 +55,9 @@ lazy from harness.gating.versions.dask_versions import Remote
 lazy from harness.gating.versions.saving import saving_versions
 lazy from harness.hunting.orchestration import listed_names
 lazy from harness.planning import versions
-lazy from harness.planning.fields import HUNT, PYTHON, resolve, resolve_with_system
+lazy from harness.planning.fields import resolve_base
 lazy from harness.planning.options import warn_of_unused
+lazy from harness.planning.promises import with_fitting_workload
 lazy from harness.planning.spec import RunSpec
 lazy from harness.planning.versions import commit_of, git
 lazy from harness.storage.provenance import inputs_of
@@ -299,16 +300,16 @@ def _resolve_systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSp
         os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     if "bin" in fields:
         program_name = slug(Path(fields["bin"]).stem)
-        return [resolve({**fields, "name": program_name}, HUNT, "gate")]
+        return [resolve_base({**fields, "name": program_name}, "gate")[0]]
 
     specs = []
     for name in dict.fromkeys(names or SYSTEMS):
         system_fields = {**fields, "system": name, "name": slug(Path(name).stem)}
-        spec, system = resolve_with_system(system_fields, PYTHON, "gate")
+        spec, system = resolve_base(system_fields, "gate")
         if not system.can_simulate:
-            specs.append(resolve(system_fields, HUNT, "gate"))
+            specs.append(spec)
         elif _is_in_repository(spec, is_named=bool(names)):
-            specs.append(replace(spec, env="sim"))
+            specs.append(replace(with_fitting_workload(spec, fields, system), env="sim"))
     real_names = [spec.name for spec in specs if not spec.simulated]
     if len(set(real_names)) < len(real_names):
         raise UsageError("gate: --system: two files have the same name; run a gate for each")

@@ -45,7 +45,7 @@ from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntReques
 from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 from harness.hunting.search_space.space import uninjected
 from harness.limitations import Kind, Limitation, brief_lines, having
-from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
+from harness.planning.fields import HUNT_FIELDS, Fields, resolve_base
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
 from harness.storage.store import slug
@@ -225,7 +225,7 @@ def hunt(
     fields = stated_fields("hunt", given) | parse_pairs(field or [], "hunt: --field")
     for name in sorted(fields.keys() - HUNT_FIELDS):
         raise UsageError(f"hunt: --field: {name!r} cannot be set in a hunt{nearest(name, HUNT_FIELDS)}")
-    base = resolve(fields, HUNT, "hunt")
+    base, _ = resolve_base(fields, "hunt")
     if base.args and not base.bin:
         raise UsageError("hunt: --arg requires --bin PATH")
     base.name = slug(Path(base.bin or fields["system"]).stem + (f"-{base.bug}" if base.bug else ""))

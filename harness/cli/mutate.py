@@ -15,9 +15,10 @@ from harness.errors import VERDICT_CODES, UsageError
 lazy from harness.gating.simulated.mutation import survey
 lazy from harness.gating.simulated.mutation.advice import advice
 lazy from harness.gating.simulated.mutation.outcomes import MutantState, tally
-lazy from harness.planning.fields import PYTHON, resolve_with_system
+lazy from harness.planning.fields import resolve_base
 lazy from harness.planning.flags import parse_pairs
 lazy from harness.planning.options import warn_of_unused
+lazy from harness.planning.promises import with_fitting_workload
 
 
 def register(app: typer.Typer) -> None:
@@ -60,13 +61,12 @@ def mutate(
     if not math.isfinite(cpu_seconds):
         raise UsageError(f"mutate: --cpu-seconds: expected a finite number, got {cpu_seconds}")
     options = parse_pairs(option or [], "mutate: --option")
-    spec, sut = resolve_with_system(
-        {"system": system, "options": options, "name": Path(system).stem}, PYTHON, "mutate"
-    )
+    spec, sut = resolve_base({"system": system, "options": options, "name": Path(system).stem}, "mutate")
     if not sut.can_simulate:
         raise UsageError(
             f"mutate: --system: {system} is no protocol that can be simulated (docs/your-protocol.md)"
         )
+    spec = with_fitting_workload(spec, (), sut)
     warn_of_unused([spec])
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     targets = survey.shuffled(spec, function or [], seed)

@@ -27,7 +27,7 @@ from harness.cli.run_flags import stated_fields, with_flags
 from harness.cli.run_output import command_for, say_report, say_run
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.live import slow_starts
-from harness.planning.fields import EXACT, TEST, Fields, resolve, split_names
+from harness.planning.fields import Fields, resolve, split_names
 from harness.planning.flags import FLAGS, parse_pairs
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import SECOND, RunSpec
@@ -70,9 +70,6 @@ def one_run(
             metavar="NAME=VALUE",
         ),
     ] = None,
-    exact: Annotated[
-        bool, typer.Option("--exact", help="Apply no default that depends on the system or on other flags.")
-    ] = False,
     **given: Any,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict.
@@ -87,7 +84,7 @@ def one_run(
         schedule = file_or_latest(schedule, "schedule.yaml", store)
         fields["faults"] = _scheduled_faults(schedule, given["heal"], has_nemesis=bool(given["nemesis"]))
     fields |= parse_pairs(field or [], "test: --field")
-    spec = resolve(fields, EXACT if exact else TEST, "test")
+    spec = resolve(fields, "test")
     if given["hosts"] is not None and not spec.traits.has_remote_hosts:
         raise UsageError("test: --hosts requires --env ssh")
     if image is not None and not spec.traits.has_containers:

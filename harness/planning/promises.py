@@ -202,13 +202,10 @@ def default_workload(sut: SystemUnderTest) -> str:
 
 
 def with_fitting_workload(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:
-    """Replace ``register`` by the system's default workload, if the run did not ask for it and it does not fit."""
-    if "workload" in stated or spec.workload != "register" or spec.operations:
+    """Replace ``register`` by the system's default workload, unless the run asked for it."""
+    if "workload" in stated or spec.workload != "register":
         return spec
-    fitting = default_workload(sut)
-    if fitting == "register":
-        return spec
-    return msgspec.structs.replace(spec, workload=sut.defaults.get("workload", fitting))
+    return msgspec.structs.replace(spec, workload=sut.defaults.get("workload") or default_workload(sut))
 
 
 def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[str]) -> None:

@@ -88,7 +88,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """
     long_fault: bool = False
     """End the run with a fault that is long enough to check availability, if no setting says how long faults last.
-    That fault takes at most 60 % of ``time_limit``. Campaigns and ``splitbrain test`` turn this on.
+    That fault takes at most 60 % of ``time_limit``. Planning turns it on, unless ``exact`` is set.
     """
     recovery_s: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S", hunt=True)] = None
     """Expected failover time in seconds. Fault durations and liveness timeouts scale with it.
@@ -153,6 +153,10 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """
     checks_from: str | None = None
     """the git ref or directory whose invariants, checkers and declarations check the protocol, where they fit"""
+    exact: Annotated[bool, Flag(has_default=True)] = False
+    """Apply no default that depends on the system or on other fields.
+    Planning resets it, because a planned run states every field.
+    """
 
     def __post_init__(self) -> None:
         if self.groups:
@@ -190,7 +194,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return {
             name: value
             for name, value in fields.items()
-            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault")
+            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault", "exact")
         }
 
     def clients(self) -> int:

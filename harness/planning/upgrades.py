@@ -27,14 +27,11 @@ def is_upgrade(name: str) -> bool:
     return name.partition(":")[0] == upgrade.NAME and nemeses.built_in(upgrade.NAME)
 
 
-def lacks_upgrade(spec: RunSpec) -> bool:
-    """Return whether a run has ``upgrade_from``, but neither the fault ``upgrade`` nor a list of faults."""
-    return spec.upgrade_from is not None and not spec.faults and not any(map(is_upgrade, spec.nemesis))
-
-
 def with_upgrade(spec: RunSpec) -> RunSpec:
     """Return a user's run with the fault that ``upgrade_from`` implies. A list of faults stays as it was written."""
-    return replace(spec, nemesis=[*spec.nemesis, upgrade.NAME]) if lacks_upgrade(spec) else spec
+    if spec.upgrade_from is None or spec.faults or any(map(is_upgrade, spec.nemesis)):
+        return spec
+    return replace(spec, nemesis=[*spec.nemesis, upgrade.NAME])
 
 
 def rolls_back(sut: SystemUnderTest) -> bool:

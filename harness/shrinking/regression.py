@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 from textwrap import indent
 from typing import Any
@@ -74,6 +75,16 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
         control=_format_dict(_control(spec, given)),
         body=body,
     )
+
+
+def is_regression_run(module: Mapping[str, Any], seed: int | None) -> bool:
+    """Return whether a call from ``module`` with this seed is that of a generated regression test.
+
+    Such a test lists a run that was already adjusted, but releases before 0.10.0 did not write ``exact`` into it.
+    """
+    listed = module.get("RUN")
+    is_generated = "WITHOUT_FAULTS" in module or str(module.get("__doc__")).startswith("Regression test for ")
+    return is_generated and isinstance(listed, dict) and seed is not None and listed.get("seed") == seed
 
 
 def _control(spec: RunSpec, given: dict[str, Any]) -> dict[str, Any]:

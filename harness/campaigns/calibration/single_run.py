@@ -9,9 +9,13 @@ from harness.planning.spec import RunSpec
 
 
 def plan_of(spec: RunSpec) -> Plan:
-    """Plan a single run. In simulation its faults are scaled to the system's recovery time. Raises UsageError."""
+    """Plan a single run, with faults that are scaled to the system's recovery time. Raises UsageError.
+
+    It starts no real cluster only to measure that time.
+    """
     planned = make_plan(spec)  # first, because a recovery time needs valid settings
-    if spec.simulated and (timed := Recoveries().with_recovery_time(spec)) != spec:
+    is_known = spec.simulated or "recovery_s" in planned.sut.stated
+    if is_known and (timed := Recoveries().with_recovery_time(spec)) != spec:
         planned = make_plan(timed)
     check_read([planned])
     return planned

@@ -16,14 +16,7 @@ from harness.campaigns.criteria.pass_criteria import LIMITS, Gate
 from harness.campaigns.defining.key_hints import check_keys
 from harness.campaigns.defining.matrix_labels import settings
 from harness.errors import UsageError, as_usage_error, nearest
-from harness.planning.fields import (
-    CAMPAIGN,
-    EXPECTED_FAILURE,
-    EXPECTED_UNDER_FAULTS,
-    Fields,
-    resolve_with_system,
-    with_lists,
-)
+from harness.planning.fields import Fields, resolve_with_system, with_lists
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test
@@ -31,6 +24,7 @@ from harness.planning.system_under_test import SystemUnderTest
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
+from nodes.description import no_tuning
 
 Expect = Literal["valid", "invalid"]
 Keep = Literal["failing", "all"]
@@ -291,13 +285,15 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
         for combination, setting in zip(combinations, settings(matrix, combinations), strict=True):
             cell += 1
             fields = _cell_fields(campaign, group, combination, overrides)
-            cell_spec, system = _resolve_spec(fields, expect, source)
+            cell_spec, system = _resolve_spec(fields, source)
             if expect == "valid":
                 cell_spec = _with_thresholds(campaign.gate, cell_spec)
             signatures = (
                 _bug_signatures(cell_spec, system) if stated_signatures is None else stated_signatures
             )
             rows = _table_rows(table, cell_spec)
+            if vary and system is not None:
+                cell_spec = _without_varied_defaults(cell_spec, system, fields)
             for seed in seeds:
                 spec = msgspec.structs.replace(cell_spec, seed=seed)
                 if vary and system is not None:
@@ -470,21 +466,26 @@ def _cell_fields(
     return fields
 
 
-def _resolve_spec(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
+def _resolve_spec(fields: Fields, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
     """Fill in the defaults of a cell's runs. Return their spec and their system (None if it cannot load)."""
     spec = decode(with_lists(fields), RunSpec, source, _allowed_at)
     try:
         under_test(spec)  # This loads the system.
     except UsageError:  # Checking the plan reports this later, with the name of the group.
         return spec, None
-    if expect == "valid":
-        defaults = CAMPAIGN
-    elif has_faults(spec):
-        defaults = EXPECTED_UNDER_FAULTS
-    else:
-        defaults = EXPECTED_FAILURE
     with as_usage_error(UsageError, f"{source}: "):
-        return resolve_with_system(fields, defaults)
+        return resolve_with_system(fields)
+
+
+def _without_varied_defaults(spec: RunSpec, system: SystemUnderTest, fields: Fields) -> RunSpec:
+    """Take back the system's default ``config`` if ``vary`` chooses node settings, which it would override."""
+    if system.tuned is no_tuning or "config" not in system.defaults:
+        return spec
+    stated = decode({"options": fields.get("options", {})}, RunSpec, "", _allowed_at).options
+    options = {name: value for name, value in spec.options.items() if name != "config"}
+    if "config" in stated:
+        options["config"] = stated["config"]
+    return msgspec.structs.replace(spec, options=options)
 
 
 def _with_thresholds(criteria: Gate, spec: RunSpec) -> RunSpec:
@@ -560,6 +561,7 @@ LATER_FIELDS = (
     "checks_from",
     "drivers",
     "eventually",
+    "exact",
     "groups",
     "histories",
     "invariants",

@@ -29,13 +29,11 @@ def test_a_system_without_linearizable_registers_passes_by_default(call, system)
     splitbrain.run(system, time_limit=1, rate=50).assert_valid()
 
 
-def test_a_campaign_replaces_only_a_workload_that_would_give_a_wrong_verdict(tmp_path):
+def test_a_campaign_takes_the_systems_workload_unless_it_names_one_or_is_exact(tmp_path):
     specs = planned(tmp_path, f"matrix: {{system: {list(SYSTEMS)}}}")
-    assert {spec.system for spec in specs if spec.workload != "register"} == {"gossip", "notes", "hybrid"}
-    for text in (
-        "defaults: {system: gossip, workload: register}",
-        "defaults: {system: gossip}\nexpect: invalid",
-    ):
+    with_own = {spec.system for spec in specs if spec.workload != "register"}
+    assert with_own == {"gossip", "notes", "hybrid", "fleet-bft"}
+    for text in ("defaults: {system: gossip, workload: register}", "defaults: {system: gossip, exact: true}"):
         assert [spec.workload for spec in planned(tmp_path, text)] == ["register"]
 
 

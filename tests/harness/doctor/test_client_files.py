@@ -9,7 +9,7 @@ import pytest
 from checkers.history import Op
 from harness.errors import UsageError
 from harness.live.members.start_failures import explain_exit, explain_stall
-from harness.planning.fields import TEST, resolve
+from harness.planning.fields import resolve
 from harness.running.clients import phase_requests
 from harness.running.verdict.client_mistakes import text_for_integer
 from tests.harness.doctor.test_doctor import MISTAKES, edited
@@ -75,7 +75,7 @@ def test_the_default_workload_fits_the_requests(tmp_path, supported, workload):
     path.write_text(
         edited(('"workloads": ["register"], ', ""), ("port = 9000", f"port = 9000\nrequests = {supported}"))
     )
-    assert resolve({"system": str(path)}, TEST).workload == workload
+    assert resolve({"system": str(path)}).workload == workload
 
 
 def set_up(workload, leader, *, follows_leader):

@@ -21,7 +21,7 @@ from harness.gating.scope import scope_of
 from harness.gating.versions.change import Change
 from harness.gating.versions.restoring import restored
 from harness.gating.versions.saving import saving_versions
-from harness.planning.fields import HUNT, resolve
+from harness.planning.fields import resolve_base
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
@@ -237,7 +237,7 @@ def test_both_versions_in_containers_replay_on_a_laptop(ci, call, monkeypatch, f
     Path("service.py").write_text(service.replace("data[self.path] = value", "data[self.path] = -1"))
     short = {"workload": "register", "nodes": 1, "time_limit": 1, "rate": 50, "quiet": 0}
     store = Path("store").absolute()
-    scope = scope_of("main", [resolve(fields | short, HUNT, "gate")], build, Choices(), [store], print)
+    scope = scope_of("main", [resolve_base(fields | short, "gate")[0]], build, Choices(), [store], print)
     [subject], gate = scope.subjects, Path("store/gate/base/20270101T000000Z-1")
     gate.mkdir(parents=True)
     record_change(gate, "a change")

@@ -12,7 +12,7 @@ from harness.hunting.display import lines
 from harness.hunting.recipes.simulated.dense_runs import dense_run
 from harness.hunting.search_space.space import search_space, tried
 from harness.hunting.simulating.execute_short_runs import batch
-from harness.planning.fields import HUNT, resolve
+from harness.planning.fields import resolve_base
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
@@ -25,7 +25,7 @@ RATES = {"grant": 50.0, "install": 0.2}
 
 
 def space_of(name, bug=None):
-    return search_space(resolve({"system": str(PROTOCOLS / f"{name}.py"), "bug": bug}, HUNT))
+    return search_space(resolve_base({"system": str(PROTOCOLS / f"{name}.py"), "bug": bug})[0])
 
 
 def test_rare_and_frequent_messages_are_hit_alike():

@@ -22,7 +22,7 @@ from harness.hunting.recipes.real import first_pass
 from harness.hunting.search_space.space import SearchSpace, calibrated, search_space
 from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError
-from harness.planning.fields import TEST, resolve
+from harness.planning.fields import resolve
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from nemeses.targets import LEADERS
@@ -85,7 +85,7 @@ def test_a_client_names_its_workloads(call: Call) -> None:
     named = CLIENT.replace('requests = {"read", "write", "add"}', "__splitbrain__ = {'workloads': ['g-set']}")
     Path("sets.py").write_text(named)
     assert search_space(msgspec.structs.replace(BASE, system="sets.py")).workloads == ["g-set"]
-    assert resolve({"system": "sets.py"}, TEST).workload == "g-set"
+    assert resolve({"system": "sets.py"}).workload == "g-set"
     refused(call("test", "--system", "sets.py", "--workload", "g-counter"), "g-counter", "g-set")
     Path("typo.py").write_text(named.replace("['g-set']", "['gset']"))
     refused(call("hunt", "--system", "typo.py"), "workloads", "'g-set'")

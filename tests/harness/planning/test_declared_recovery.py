@@ -1,17 +1,22 @@
-"""``splitbrain test`` spaces faults by the recovery time that a client file declares."""
+"""A single run on a real cluster spaces faults by the recovery time that its system declares, as a campaign does."""
 
 import pytest
 
-from harness.planning.fields import EXACT, TEST, resolve
+from harness.campaigns.calibration.recovery_time import Recoveries
+from harness.campaigns.calibration.single_run import plan_of
+from harness.planning.fields import resolve
 from tests.harness.hunting.scripted_hunts import CLIENT
 
 
-@pytest.mark.parametrize(
-    ("entry", "given", "expected"),
-    [(TEST, {}, 3), (TEST, {"recovery_s": 5}, 5), (TEST, {"interval": 1}, None), (EXACT, {}, None)],
-)
-def test_the_declaration_applies_unless_the_command_sets_the_pace(tmp_path, entry, given, expected):
+@pytest.mark.parametrize(("given", "expected"), [({}, 3), ({"recovery_s": 5}, 5), ({"interval": 1}, None)])
+def test_the_declaration_applies_unless_the_run_sets_the_pace(tmp_path, given, expected):
     file = tmp_path / "db.py"
     file.write_text(CLIENT + "\n__splitbrain__ = {'recovery_s': 3}\n")
-    fields = {"system": str(file), "env": "process", "nemesis": ["kill"], **given}
-    assert resolve(fields, entry).recovery_s == expected
+    spec = resolve({"system": str(file), "nemesis": ["kill", "pause"], **given})
+    assert plan_of(spec).spec.recovery_s == Recoveries().with_recovery_time(spec).recovery_s == expected
+    assert (spec.time_limit > 10) == (expected is not None)
+
+
+def test_a_protocol_declares_it_for_its_processes_too():
+    spec = resolve({"env": "process", "nemesis": "kill"})
+    assert plan_of(spec).spec.recovery_s == Recoveries().with_recovery_time(spec).recovery_s > 0

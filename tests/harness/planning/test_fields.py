@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import html
+import json
 import re
+import runpy
 import shlex
 from pathlib import Path
 
@@ -14,9 +16,10 @@ import splitbrain
 from harness.campaigns.defining.campaign import Campaign, Overrides, plan
 from harness.errors import UsageError
 from harness.planning import fields as entry_points
-from harness.planning.fields import CAMPAIGN, EXACT, PYTHON, TEST, command_of, fields_of, resolve
+from harness.planning.fields import command_of, fields_of, resolve
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
+from nodes.systems import SYSTEMS
 from splitbrain._api import spec_of
 from splitbrain_loader.names import ROOT
 from tests.command_line import Call, refused
@@ -73,6 +76,7 @@ SAMPLES: dict[str, dict[str, object]] = {
     "overrides": {"overrides": {"latency": {3: 1 << 63}}},
     "promises": {"promises": {"consistency": "eventual"}},
     "checks_from": {"checks_from": str(ROOT)},
+    "exact": {"exact": True},
     "version": {"version": str(ROOT)},
     "upgrade_from": {"upgrade_from": str(ROOT)},
 }
@@ -114,21 +118,28 @@ def test_every_field_has_a_sample() -> None:
 def test_the_printed_command_gives_the_same_run(
     call: Call, monkeypatch: pytest.MonkeyPatch, case: str
 ) -> None:
-    spec = resolve((SAMPLES | UNUSUAL)[case], EXACT)
+    spec = resolve((SAMPLES | UNUSUAL)[case] | {"exact": True})
     _, *words = shlex.split(command_of(spec))
     assert spec_of_command(call, monkeypatch, *words) == spec
 
 
-@pytest.mark.parametrize("entry", [PYTHON, CAMPAIGN], ids=["python", "campaign"])
+@pytest.mark.parametrize("is_exact", [False, True], ids=["adjusted", "exact"])
 @pytest.mark.parametrize("case", [*SAMPLES, *UNUSUAL])
-def test_the_fields_of_a_run_give_the_same_run(entry: entry_points.EntryPoint, case: str) -> None:
-    spec = resolve((SAMPLES | UNUSUAL)[case], replace(EXACT, implies_upgrade=True))
-    assert resolve(fields_of(spec), entry) == spec
+def test_the_fields_of_a_run_give_the_same_run(case: str, is_exact: bool) -> None:
+    spec = resolve({"exact": is_exact} | (SAMPLES | UNUSUAL)[case])
+    assert resolve(fields_of(spec)) == spec
+
+
+def flags_of(fields: dict[str, object]) -> list[str]:
+    return [
+        f"--{name.replace('_', '-')}" + ("" if value is True else f"={value}")
+        for name, value in fields.items()
+    ]
 
 
 def at_each_entry_point(call: Call, monkeypatch: pytest.MonkeyPatch, **fields: object) -> list[RunSpec]:
     """Return the run that the same fields give on the command line, in Python and in a campaign."""
-    flags = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
+    flags = flags_of(fields)
     others = {name: value for name, value in fields.items() if name != "system"}
     (planned,) = plan(Campaign(name="run", defaults=fields), Overrides(), "campaign.yaml")
     return [
@@ -138,43 +149,84 @@ def at_each_entry_point(call: Call, monkeypatch: pytest.MonkeyPatch, **fields: o
     ]
 
 
-@pytest.mark.parametrize("system", ["raft", "gossip", "bft", "notes", GROUPED])
-def test_the_entry_points_agree(call: Call, monkeypatch: pytest.MonkeyPatch, system: str) -> None:
-    fields = {"system": system, "nemesis": "pause,kill", "time_limit": 3, "recovery_s": 2}
-    command, python, campaign = at_each_entry_point(call, monkeypatch, **fields)
-    assert command == replace(python, long_fault=not python.groups) == campaign
+@pytest.mark.parametrize("system", ["raft", "gossip", "bft", "notes", "hybrid", "redis", GROUPED])
+@pytest.mark.parametrize("given", [{}, {"nemesis": "pause,kill", "recovery_s": 2}, {"exact": True}], ids=str)
+def test_the_entry_points_agree(call: Call, monkeypatch: pytest.MonkeyPatch, system: str, given) -> None:
+    command, python, campaign = at_each_entry_point(call, monkeypatch, system=system, **given)
+    assert command == python == campaign
 
 
 @pytest.mark.parametrize(
-    ("fields", "field", "expected"),
+    ("fields", "field", "adjusted"),
     [
-        ({"system": "raft", "nemesis": "pause", "recovery_s": 8}, "time_limit", [21, 10, 10]),
-        ({"system": GROUPED, "nemesis": "kill"}, "time_limit", [20, 20, 10]),
-        ({"system": "redis"}, "env", ["process", "process", "sim"]),
+        ({"system": "raft", "nemesis": "pause", "recovery_s": 8}, "time_limit", 21),
+        ({"system": GROUPED, "nemesis": "kill"}, "time_limit", 20),
+        ({"system": "raft", "nemesis": "kill"}, "long_fault", True),
+        ({"system": "redis"}, "env", "process"),
+        ({"system": "hybrid"}, "workload", "notes-tasks-locks"),
+        ({"system": "hybrid"}, "options", {"config": SYSTEMS["hybrid"].defaults["config"]}),
     ],
 )
-def test_released_differences_stay(
-    call: Call, monkeypatch: pytest.MonkeyPatch, fields, field, expected
-) -> None:
-    specs = at_each_entry_point(call, monkeypatch, **fields)
-    assert [getattr(spec, field) for spec in specs] == pytest.approx(expected, abs=0.5)
+def test_only_exact_turns_an_adjustment_off(fields, field, adjusted) -> None:
+    expected = pytest.approx(adjusted, abs=0.5) if field == "time_limit" else adjusted
+    assert getattr(resolve(fields), field) == expected
+    assert getattr(resolve(fields | {"exact": True}), field) == getattr(RunSpec(), field)
 
 
-def test_only_the_command_line_takes_a_systems_own_config_and_faults(
-    call: Call, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    command, python, campaign = at_each_entry_point(call, monkeypatch, system="hybrid")
-    assert command.faults
-    assert command.options["config"]
-    assert replace(command, faults=[], options={}) == python == campaign
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"system": "raft", "nemesis": "kill,partition", "nodes": 3, "rate": 20},
+        {"system": "hybrid", "nodes": 4, "rate": 5},
+        pytest.param({"system": GROUPED, "nemesis": "kill", "rate": 5}, marks=pytest.mark.nightly),
+    ],
+    ids=["long fault", "system's defaults", "groups"],
+)
+def test_a_test_a_campaign_and_python_give_equal_histories(call: Call, fields: dict[str, object]) -> None:
+    call("test", "--seed=7", "--store=test", *flags_of(fields))
+    campaign = {"name": "c", "defaults": fields, "seeds": [7], "keep": "all", "baseline": False}
+    Path("c.yaml").write_text(json.dumps(campaign))
+    call("run", "c.yaml", "--store=campaign", "--jobs=1")
+    (in_campaign,) = Path("campaign/latest/runs").iterdir()
+    in_python = splitbrain.run(**fields, seed=7, store="python").directory
+    histories = {
+        (run / "history.jsonl").read_bytes() for run in (Path("test/latest"), in_campaign, in_python)
+    }
+    (history,) = histories
+    assert b'"nemesis"' in history
+
+
+def test_varied_settings_take_the_place_of_a_systems_own_but_not_of_the_users() -> None:
+    fields = {"system": "hybrid", "nemesis": "kill", "options": {"config": {"healthy_after_ms": 900}}}
+    runs = plan(Campaign(name="c", defaults=fields, vary=True, seeds=6), Overrides(), "c.yaml")
+    configs = [run.spec.options["config"] for run in runs]
+    assert {config["healthy_after_ms"] for config in configs} == {900}
+    assert len({config.get("probe_interval_ms") for config in configs}) > 1
+
+
+OLD_REGRESSION_TEST = '''"""Regression test for lock:two-holders in hybrid. It fails until the bug is fixed."""
+
+import splitbrain
+
+RUN = {"system": "hybrid", "workload": "lock", "nodes": 4, "time_limit": 0.2, "seed": 3, "env": "sim"}
+listed = splitbrain.run(**RUN)
+added_by_the_user = splitbrain.run("hybrid", nodes=4, time_limit=0.2)
+'''
+
+
+def test_a_regression_test_of_an_earlier_release_is_exact() -> None:
+    Path("test_shrunk.py").write_text(OLD_REGRESSION_TEST)
+    outcomes = runpy.run_path("test_shrunk.py")
+    assert load_spec(outcomes["listed"].directory)[0].options == {}
+    assert load_spec(outcomes["added_by_the_user"].directory)[0].options["config"]
 
 
 @pytest.mark.parametrize(
     "stated", [{"nemesis": "none"}, {"time_limit": 10}, {"heal": "quorum"}, {"nodes": 2}]
 )
 def test_a_systems_own_faults_are_only_for_a_run_that_leaves_them_open(stated: dict[str, object]) -> None:
-    assert resolve({"system": "hybrid"}, TEST).faults
-    assert not resolve({"system": "hybrid", **stated}, TEST).faults
+    assert resolve({"system": "hybrid"}).faults
+    assert not resolve({"system": "hybrid", **stated}).faults
 
 
 def test_errors_name_what_the_user_wrote(call: Call) -> None:
@@ -183,7 +235,7 @@ def test_errors_name_what_the_user_wrote(call: Call) -> None:
     refused(call("test", "--field", "swarm"), "--field", "NAME=VALUE")
     refused(call("hunt", "--option", "burst"), "hunt", "--option")
     with pytest.raises(UsageError, match=r"^rate: "):
-        resolve({"rate": -1}, CAMPAIGN)
+        resolve({"rate": -1})
 
 
 def repeating_command(directory: Path) -> list[str] | None:

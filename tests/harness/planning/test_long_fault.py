@@ -12,7 +12,7 @@ import splitbrain
 from harness.campaigns.calibration.single_run import plan_of
 from harness.campaigns.defining.campaign import Campaign, Overrides, plan
 from harness.campaigns.runner import read_state
-from harness.planning.fields import CAMPAIGN, HUNT, PYTHON, TEST, resolve
+from harness.planning.fields import resolve, resolve_base
 from harness.planning.timeouts import allowance_s
 from harness.running.replay import load_spec
 from splitbrain_loader.names import ROOT
@@ -39,7 +39,7 @@ SMALL = {"nodes": 3, "rate": 10, "quiet": 0.5}
 )
 def test_the_last_fault_outlasts_the_allowance_alone(fields: dict[str, object]) -> None:
     for seed in range(sized(5, 100)):
-        planned = plan_of(resolve({**fields, "seed": seed}, TEST))
+        planned = plan_of(resolve({**fields, "seed": seed}))
         *earlier, last = planned.schedule.faults
         assert last.stop_ms - last.start_ms > 1000 * (allowance_s(planned) + planned.spec.op_timeout)
         assert last.stop_ms == 1000 * planned.spec.time_limit <= 2.5 * last.start_ms
@@ -63,20 +63,21 @@ def test_the_last_fault_outlasts_the_allowance_alone(fields: dict[str, object]) 
     ids=str,
 )
 def test_the_schedule_stays_if_lengths_are_chosen_or_no_long_fault_fits(fields: dict[str, object]) -> None:
-    spec = resolve({"nemesis": "kill", **fields}, CAMPAIGN)
+    spec = resolve({"nemesis": "kill", **fields})
     assert (
         plan_of(replace(spec, long_fault=True)).schedule == plan_of(replace(spec, long_fault=False)).schedule
     )
 
 
-def test_hunts_programs_expected_failures_and_stored_runs_keep_their_faults(tmp_path: Path) -> None:
+def test_only_hunts_stored_runs_and_runs_that_say_so_have_none(tmp_path: Path) -> None:
     fields = {"nemesis": "kill"}
-    (expected,) = plan(Campaign(name="c", defaults=fields, expect="invalid"), Overrides(), "c.yaml")
     (tmp_path / "run.yaml").write_text("{format: 1, nemesis: [kill]}")
-    unchanged = [resolve(fields, HUNT), resolve(fields, PYTHON), expected.spec, load_spec(tmp_path)[0]]
-    unchanged.append(resolve({**fields, "long_fault": False}, CAMPAIGN))
-    assert [spec.long_fault for spec in unchanged] == [False] * 5
-    assert resolve(fields, CAMPAIGN).long_fault
+    without = [resolve_base(fields)[0], load_spec(tmp_path)[0]]
+    without += [resolve({**fields, "long_fault": False}), resolve({**fields, "exact": True})]
+    assert [spec.long_fault for spec in without] == [False] * 4
+    (expected,) = plan(Campaign(name="c", defaults=fields, expect="invalid"), Overrides(), "c.yaml")
+    assert expected.spec.long_fault
+    assert resolve(fields).long_fault
 
 
 def run(call: Call, **fields: object) -> str:

@@ -206,7 +206,7 @@ def test_the_command_from_parts_has_the_settings_that_are_not_the_usual_ones(tmp
         *("--quiet", "14", "--rate", "20.5", "--stop-on-violation"),
         *("--seed", "7", "--env", "sim", "--transport", "tcp"),
         *("--option", 'config={"appendfsync":"no"}', "--option", "init_timeout_s=3"),
-        *("--field", "long_fault=false"),  # the stored run has none, but the command would add one
+        "--exact",
     ]
 
 

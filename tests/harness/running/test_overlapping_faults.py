@@ -10,7 +10,7 @@ import pytest
 import splitbrain
 from checkers import read_history
 from checkers.faults import faults
-from harness.planning.fields import CAMPAIGN, EXACT, resolve
+from harness.planning.fields import resolve
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
@@ -129,9 +129,9 @@ def test_listed_faults_extend_a_time_limit_that_is_not_stated() -> None:
     late = {
         "faults": [{"start_ms": 12_000, "stop_ms": 16_000, "family": "kill", "shape": "one", "target": "one"}]
     }
-    assert resolve(late, CAMPAIGN).time_limit == 16
-    assert resolve(late | {"time_limit": 5}, CAMPAIGN).time_limit == 5
-    assert resolve(late, EXACT).time_limit == RunSpec().time_limit
+    assert resolve(late).time_limit == 16
+    assert resolve(late | {"time_limit": 5}).time_limit == 5
+    assert resolve(late | {"exact": True}).time_limit == RunSpec().time_limit
 
 
 @pytest.mark.parametrize(("evidence", "is_assumed"), [("", True), (', evidence="the node said so"', False)])

@@ -12,7 +12,7 @@ import pytest
 from checkers.runs.stats import refused
 from harness.errors import UsageError
 from harness.hunting.preparing.workload_trials import trial_of
-from harness.planning.fields import HUNT, TEST, resolve
+from harness.planning.fields import resolve, resolve_base
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
@@ -311,9 +311,9 @@ def test_a_system_that_only_adds_and_reads_gets_the_workload_of_a_set():
 def test_a_file_states_its_number_of_nodes(tmp_path: Path) -> None:
     (file := tmp_path / "client.py").write_text(f"{WHOLE}\n__splitbrain__ = {{'nodes': 4}}")
     fields = {"system": str(file), "env": "docker"}
-    hunted = resolve(fields, HUNT)
-    assert hunted.nodes == trial_of(hunted, "register").nodes == resolve(fields, TEST).nodes == 4
-    assert resolve(fields | {"nodes": 2}, HUNT).nodes == 2
+    hunted = resolve_base(fields)[0]
+    assert hunted.nodes == trial_of(hunted, "register").nodes == resolve(fields).nodes == 4
+    assert resolve_base(fields | {"nodes": 2})[0].nodes == 2
 
 
 def test_a_bare_number_of_nodes_gets_a_warning(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

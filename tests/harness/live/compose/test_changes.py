@@ -12,7 +12,7 @@ from harness.errors import UsageError
 from harness.live.compose.rewrite import Private
 from harness.live.compose.two_versions import TwoVersions
 from harness.planning import compose_upgrades
-from harness.planning.fields import PYTHON, resolve
+from harness.planning.fields import resolve
 from harness.planning.random_streams import Streams
 from harness.planning.versions import git
 from harness.systems.compose import dockerfile, project
@@ -161,7 +161,7 @@ def test_the_versions_share_data_and_ignored_files_but_no_code(root: Path) -> No
 def test_dependencies_are_deployed_first_and_the_seed_orders_the_rest(root: Path) -> None:
     write(root, {"app/src/main.py": "2", "app/schema.sql": "2"})
     fields = {"system": "compose.yaml", "upgrade_from": "HEAD", "options": {"compose": {"isolate": True}}}
-    spec = resolve(fields, PYTHON)
+    spec = resolve(fields)
 
     def order(shape: str, seed: int = 1, aimed: tuple[str, ...] = ()) -> str:
         steps = compose_upgrades.steps(spec, shape, aimed, Streams(seed).stream("test"))

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UsageError
-from harness.planning.fields import HUNT, resolve
+from harness.planning.fields import resolve_base
 from harness.systems.compose import jobs
 from harness.systems.compose.project import Project, Settings
 from tests.command_line import Call
@@ -28,17 +28,17 @@ def test_a_hunt_gets_the_settings_of_the_starter_unless_it_states_others(call: C
     assert "migrate" in call("init").out
     assert 'stack["web"].address(8000)' in Path("test_stack.py").read_text()
     fields = {"system": "compose.yaml", "checks": str(Path("test_stack.py").absolute())}
-    spec = resolve(fields, HUNT)
+    spec = resolve_base(fields)[0]
     assert spec.options["compose"]["isolate"]
     assert list(spec.groups) == ["adminer", "db", "docs", "web"]
-    spec = resolve(fields | {"options": {"compose": {"one_shot": ["docs"]}}}, HUNT)
+    spec = resolve_base(fields | {"options": {"compose": {"one_shot": ["docs"]}}})[0]
     assert spec.options["compose"] == {"isolate": True, "one_shot": ["docs"]}
 
 
 def test_a_misspelt_setting_names_its_file(tmp_path: Path) -> None:
     (tmp_path / "checks.py").write_text('__splitbrain__ = {"compose": {"isolated": True}}')
     with pytest.raises(UsageError, match=r"checks\.py.*isolated"):
-        resolve({"system": "compose.yaml", "checks": str(tmp_path / "checks.py")}, HUNT)
+        resolve_base({"system": "compose.yaml", "checks": str(tmp_path / "checks.py")})[0]
 
 
 @pytest.mark.parametrize(
