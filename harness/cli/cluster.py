@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Annotated
 
@@ -12,7 +11,7 @@ import typer
 lazy from rich.live import Live
 
 from harness.cli import cluster_faults
-from harness.cli.cluster_lookup import EnvOption, NameOption, legacy_cluster, located, supervised
+from harness.cli.cluster_lookup import EnvOption, NameOption, located, supervised
 from harness.cli.cluster_table import Status, show, table, tabulated
 from harness.cli.cluster_up import BaseImageOption, up
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, say, say_error
@@ -83,14 +82,7 @@ def replace(
 
 def _change(name: str, env: str, store: Path, kind: Kind, nodes: list[str]) -> int:
     """Change the cluster's members, and then show the nodes."""
-    cluster = located(name, env, store)
-    if not cluster.exists():
-        with _observed(name, env, store) as look:
-            look()
-        raise UsageError(
-            f"cluster {kind}: an earlier release started {slug(name)!r}; restart it with `down` and `up`"
-        )
-    show(_status_of(cluster.change(kind, nodes)))
+    show(_status_of(located(name, env, store).change(kind, nodes)))
     return 0
 
 
@@ -101,28 +93,8 @@ def _status_of(answer: Answer) -> Status:
 def status(
     name: NameOption = "play", env: EnvOption = "docker", store: StoreOption = Path(DEFAULT_STORE)
 ) -> int:
-    with _observed(name, env, store) as look:
-        show(look())
+    show(_status_of(located(name, env, store).ask("status")))
     return 0
-
-
-@contextmanager
-def _observed(name: str, env: str, store: Path) -> Iterator[Callable[[], Status]]:
-    """Yield a function that fetches the cluster's status. It raises UsageError if there is no such cluster."""
-    cluster = located(name, env, store)
-    if cluster.exists():
-        yield lambda: _status_of(cluster.ask("status"))
-        return
-    with legacy_cluster(name, env, store) as legacy:
-
-        def look() -> Status:
-            if nodes := legacy.nodes():
-                return tabulated(nodes)
-            raise UsageError(
-                f"cluster: no cluster is named {slug(name)!r}; create one with `splitbrain cluster up`"
-            )
-
-        yield look
 
 
 def watch(
@@ -134,7 +106,12 @@ def watch(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Show the cluster's status as a live table. If output is not a terminal, print a new table at each refresh."""
-    with _observed(name, env, store) as look, suppress(KeyboardInterrupt):
+    cluster = located(name, env, store)
+
+    def look() -> Status:
+        return _status_of(cluster.ask("status"))
+
+    with suppress(KeyboardInterrupt):
         found = look()
         if not sys.stdout.isatty():
             show(found)
@@ -183,10 +160,8 @@ def down(
 ) -> int:
     if (cluster := located(name, env, store)).exists():
         say(f"{cluster.down()} nodes removed")
-        return 0
-    with legacy_cluster(name, env, store) as legacy:
-        count = legacy.down()
-    say(f"{count} nodes removed" if count else f"no cluster named {slug(name)!r} exists")
+    else:
+        say(f"no cluster named {slug(name)!r} exists")
     return 0
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
@@ -13,8 +12,6 @@ from harness.errors import UsageError, nearest
 from harness.planning.traits import TRAITS, traits_of
 from harness.storage.store import slug
 lazy from harness.live.containers.engine import Engine
-lazy from harness.live.playground import legacy
-lazy from harness.live.playground.legacy import LegacyContainers, LegacyProcesses
 lazy from harness.live.playground.supervised import Supervised, in_containers
 
 NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
@@ -45,17 +42,6 @@ def located(name: str, env: str, store: Path) -> Supervised:
         return cluster
     with _engine() as host:
         return in_containers(host, slug(name)) or cluster
-
-
-@contextmanager
-def legacy_cluster(name: str, env: str, store: Path) -> Iterator[LegacyProcesses | LegacyContainers]:
-    """Yield the cluster of this name that an earlier release started. It has no nodes if there is none."""
-    folder = store.absolute() / "clusters" / slug(name)
-    if not traits_of(env).has_containers:
-        yield legacy.LegacyProcesses(folder)
-        return
-    with _engine() as host:
-        yield legacy.LegacyContainers(folder, host)
 
 
 def _engine() -> closing[Engine]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import msgspec
 import typer
 
-from harness.cli.cluster_lookup import NameOption, check_env, legacy_cluster, supervised
+from harness.cli.cluster_lookup import NameOption, check_env, supervised
 from harness.cli.cluster_table import show, tabulated
 from harness.cli.common import DEFAULT_STORE, BugOption, ImageOption, StoreOption, say
 from harness.errors import OK, UsageError, as_usage_error, nearest, one_line
@@ -100,7 +100,6 @@ def up(
         fields |= _protocol_fields(sut, nodes or NODES, env or _default_env(system))
     spec, _ = resolve_base(_given(fields), "cluster up")
     warn_of_unused([spec], sut)
-    _remove_ended_legacy_cluster(name, spec.env, store)
     create_root(store)
     cluster = supervised(name, store)
     cluster.up(spec)
@@ -144,16 +143,6 @@ def _protocol_fields(sut: SystemUnderTest, nodes: int, env: str) -> dict[str, An
     if sut.membership is not None:
         fields["spares"] = min(nodes, NODES_MAX - nodes)
     return fields
-
-
-def _remove_ended_legacy_cluster(name: str, env: str, store: Path) -> None:
-    """Make way for the new cluster. Raises UsageError if one of an earlier release still runs under its name."""
-    with legacy_cluster(name, env, store) as legacy:
-        if any(node.state != "exited" for node in legacy.nodes()):
-            raise UsageError(
-                f"cluster: {name!r} is already running; remove it with `splitbrain cluster down`"
-            )
-        legacy.down()
 
 
 def _warn(sut: SystemUnderTest, spec: RunSpec) -> None:

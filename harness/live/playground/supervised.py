@@ -130,7 +130,7 @@ class Supervised:
         if not self.exists():
             raise UsageError(
                 f"cluster: no cluster is named {name!r} in {self.folder.parent}; create one with "
-                "`splitbrain cluster up`, after `down` if an earlier release started it"
+                "`splitbrain cluster up`"
             )
         try:
             with socket.socket(socket.AF_UNIX) as connection, socket_path(self.folder) as path:

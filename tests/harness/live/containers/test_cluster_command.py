@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,8 +11,6 @@ import pytest
 
 from harness.cli import main as command_line
 from harness.live.containers.engine import RUN
-from harness.live.ports import free_ports
-from nodes import daemon
 from tests.harness.live.engines import held_engine
 from tests.nodes.tcp.processes import Client
 from tests.text import mentions
@@ -146,29 +142,6 @@ def test_a_cluster_has_more_nodes_than_the_supervisor_has_threads(
         assert capsys.readouterr().out.count(" member ") == 12
     finally:
         command_line(["cluster", "down", *where])
-
-
-def test_a_cluster_of_an_earlier_release_is_seen_and_stopped(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    folder = tmp_path / "clusters" / "play"
-    folder.mkdir(parents=True)
-    node = daemon.start(["sleep", "600"], tmp_path / "log", os.environ)
-    state = {"pid": node.pid, "started": node.started, "name": "n0", "client": 1, "metrics": free_ports(1)[0]}
-    (folder / "cluster.json").write_text(json.dumps([state]))
-
-    def say(command: str) -> str:
-        command_line(["cluster", command, "--env", "process", "--store", str(tmp_path)])
-        return "".join(capsys.readouterr())
-
-    try:
-        assert say("status").splitlines()[1].split()[:2] == ["n0", "running"]
-        assert "already running" in say("up")
-        assert "earlier release" in say("add")
-        assert say("down") == "1 nodes removed\n"
-        assert (node.up, folder.exists()) == (False, False)
-    finally:
-        daemon.end([node])
 
 
 def whoever_leads(key: Path, addresses: list[str], body: dict[str, Any]) -> dict[str, Any]:
