@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Collection, Container, Iterable, Mapping
 from functools import cache
 from pathlib import Path
@@ -62,7 +61,9 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     sut = msgspec.structs.replace(sut, promises=promises)  # which updates ``unpromised``
     if promises.drift_ppm is not None:
         sut = msgspec.structs.replace(sut, drift_ppm=constant(promises.drift_ppm))
-    _warn(sut.name, tuple(sut.unpromised), sut.monitors)
+    unknown = tuple(name for name in sut.unpromised if not checkers.is_built_in(name))
+    for problem in _problems(unknown, sut.monitors):
+        raise ValueError(f"promises: unclaimed or unpromised: {problem}")
     # An unclaimed monitor stays if the protocol asks for it. Only its workload is kept out of hunts.
     listed = sut.protocol.monitors if sut.protocol is not None else ()
     skipped = {*promises.skip, *(name for name in sut.unpromised if name not in listed)}
@@ -85,13 +86,6 @@ def _problems(skipped: tuple[str, ...], monitors: tuple[str, ...]) -> list[str]:
         for name in skipped
         if name not in usual and not (str(name).endswith(".py") and Path(name).is_file())
     ]
-
-
-@cache
-def _warn(system: str, unpromised: tuple[str, ...], monitors: tuple[str, ...]) -> None:
-    """Warn once of each mistake among the unclaimed checkers, which earlier releases accepted."""
-    for problem in _problems(unpromised, monitors):
-        sys.stderr.write(f"splitbrain: warning: {system}: unclaimed or unpromised: {problem}\n")
 
 
 def _level(promises: Promises) -> str | None:

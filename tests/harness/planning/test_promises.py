@@ -131,12 +131,9 @@ def test_a_misspelt_or_ineffective_promise_is_an_error(promises, word):
         plan("register", **promises)
 
 
-def test_a_mistake_in_the_released_spelling_is_a_warning(tmp_path, capsys):
-    splitbrain.run(replace(RAFT, unpromised=("takeovr",)), store=tmp_path, **BRIEF).assert_valid()
-    assert "takeover" in capsys.readouterr().err
-    for name in SYSTEMS:
-        under_test(RunSpec(system=name))
-    assert not capsys.readouterr().err
+def test_a_misspelt_unclaimed_checker_is_an_error(tmp_path):
+    with pytest.raises(UsageError, match="did you mean 'takeover'"):
+        splitbrain.run(replace(RAFT, unpromised=("takeovr",)), store=tmp_path, **BRIEF)
 
 
 def test_a_client_file_states_its_promises_and_a_run_overrides_them(tmp_path):
