@@ -1,7 +1,6 @@
 """The pytest plugin: the marker ``splitbrain``, and options for the seed and the effort (docs/pytest.md).
 
-pytest loads it in every project of an environment, so it imports nothing of Splitbrain unless the project uses it,
-and it must work with every pytest from 7.3.2 on (`.ci/nightly old-pytest`).
+pytest loads it in every project of an environment, so it imports nothing of Splitbrain unless the project uses it.
 """
 
 from __future__ import annotations
@@ -119,16 +118,8 @@ def pytest_configure_node(node: Any) -> None:
 
 def pytest_ignore_collect(collection_path: Path) -> bool | None:
     """Skip the regression tests in stored runs. pytest still collects a path that the command line names."""
-    if pytest.version_tuple < (8,):  # which added pytest_collect_directory
-        pytest_collect_directory(collection_path)
     marks = ("shrunk/test_shrunk.py", "results.json")
     return all(os.path.isfile(collection_path / mark) for mark in marks) or None  # noqa: PTH113 (never raises)
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_collect_file(file_path: Path) -> None:
-    if pytest.version_tuple < (8,):  # it does not ask whether to ignore a path that the command line names
-        pytest_collect_directory(file_path.parent)
 
 
 @pytest.hookimpl(tryfirst=True, optionalhook=True)

@@ -23,8 +23,6 @@ sys.exit(code)
 def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), stdin: str = "") -> str:
     """Return the output of pytest. To start sooner, it loads no other plugin unless ``-p`` names one."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    if old := os.environ.get("SPLITBRAIN_OLD_PYTEST"):  # a directory, from `.ci/nightly old-pytest`
-        inherited["PYTHONPATH"] = old
     start = (*python, "-m", "pytest") if python else ("-c", PYTEST)
     # In the shared directory, pytest would delete the files of earlier sessions as it exits, which can take minutes.
     with TemporaryDirectory() as scratch:
