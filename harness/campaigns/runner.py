@@ -624,7 +624,7 @@ class CampaignRunner:
         known = self.recurrences()
         work_summary = self._work.summary(runs, is_final=is_finished)
         if work_summary is None:
-            work_summary = Summary(self.campaign.gate)
+            work_summary = Summary(self.campaign.criteria)
             missing_runs = self._remaining()
         else:
             missing_runs = 0  # A hunt may end at any time.

@@ -63,7 +63,9 @@ def test_numbers_may_be_quoted(tmp_path: Path) -> None:
     for quote in ('"', ""):
         (tmp_path / "c.yaml").write_text(text.replace("N", quote))
         loaded = campaign.load(tmp_path / "c.yaml")
-        found.append((loaded.gate, [run.spec for run in campaign.plan(loaded, campaign.Overrides(), "c")]))
+        found.append(
+            (loaded.criteria, [run.spec for run in campaign.plan(loaded, campaign.Overrides(), "c")])
+        )
     assert found[0] == found[1]
     assert (found[0][1][0].name, found[0][1][0].nodes) == ("7", 5)
 

@@ -101,8 +101,8 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """Which runs keep their history, their trace and their nodes' data."""
     baseline: bool = True
     """Whether to add a run without faults for each system, workload, environment and cluster size."""
-    gate: Gate = Gate()
-    """The pass criteria. A file has them under ``criteria``, or under ``gate``, their only key up to 0.7.0."""
+    criteria: Gate = Gate()
+    """The pass criteria."""
     limits: Limits = Limits()
     """The wall-clock time and memory beyond which a simulated run is unknown."""
     clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] = 1
@@ -113,12 +113,6 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     @property
     def has_matrix(self) -> bool:
         return bool(self.matrix) or any(group.matrix for group in self.runs or ())
-
-
-class _Criteria(msgspec.Struct):
-    """Decodes the key ``criteria`` separately, so that error messages say ``criteria`` and not ``gate``."""
-
-    criteria: Gate
 
 
 class Overrides(msgspec.Struct, frozen=True, kw_only=True):
@@ -151,7 +145,7 @@ class Planned(msgspec.Struct, frozen=True):
     """If a hunt generated the run, this names the kind of run."""
 
 
-_TOP_KEYS = (*Campaign.__struct_fields__, "criteria")
+_TOP_KEYS = Campaign.__struct_fields__
 _SPEC_FIELDS = tuple(name for name in RunSpec.__struct_fields__ if name not in FIXED)
 _LIST_FIELDS = {name for name, default in msgspec.structs.asdict(RunSpec()).items() if default == []}
 
@@ -159,7 +153,6 @@ _ALLOWED_UNDER: dict[str, tuple[str, ...]] = {
     "": _TOP_KEYS,
     "runs": Group.__struct_fields__,
     "criteria": Gate.__struct_fields__,
-    "gate": Gate.__struct_fields__,
     "seeds": Seeds.__struct_fields__,
     "defaults": _SPEC_FIELDS,
     "matrix": _SPEC_FIELDS,
@@ -202,16 +195,10 @@ def load(path: Path) -> Campaign:
         raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `criteria`")
     if "name" not in data:
         raise UsageError(f"{path}: `name` is missing; every campaign needs a name")
-    if "criteria" in data and "gate" in data:
-        raise UsageError(f"{path}: `gate` is the old name of `criteria`; give only one")
-    criteria_key = "gate" if "gate" in data else "criteria"
-    _rename_old_criteria(data.get(criteria_key), f"{path}: {criteria_key}")
+    _upgrade(data, path)
     _check_key_placement(data, path)
-    without_criteria = {key: value for key, value in data.items() if key != "criteria"}
-    campaign = decode(without_criteria, Campaign, str(path), _allowed_at)
-    if "criteria" in data:
-        campaign.gate = decode(data, _Criteria, str(path), _allowed_at).criteria
-    _check_fault_types(campaign.gate, f"{path}: {criteria_key}")
+    campaign = decode(data, Campaign, str(path), _allowed_at)
+    _check_fault_types(campaign.criteria, f"{path}: criteria")
     return campaign
 
 
@@ -222,13 +209,17 @@ def _built_in_path(name: str) -> Path:
     return built_in[name]
 
 
-def _rename_old_criteria(criteria: object, location: str) -> None:
-    """Replace ``min_bite``, which releases up to 0.4.0 had, with ``min_effective``."""
-    if not isinstance(criteria, dict) or "min_bite" not in criteria:
-        return
-    if "min_effective" in criteria:
-        raise UsageError(f"{location}: `min_bite` is the old name of `min_effective`; give only one")
-    criteria["min_effective"] = criteria.pop("min_bite")
+def _upgrade(data: dict[Any, Any], path: Path) -> None:
+    """Rename the keys that earlier releases had, since users keep their campaign files."""
+
+    def rename(section: object, old: str, new: str) -> None:
+        if isinstance(section, dict) and old in section:
+            if new in section:
+                raise UsageError(f"{path}: `{old}` is the old name of `{new}`; give only one")
+            section[new] = section.pop(old)
+
+    rename(data, "gate", "criteria")
+    rename(data.get("criteria"), "min_bite", "min_effective")
 
 
 def _check_key_placement(data: dict[Any, Any], path: Path) -> None:
@@ -287,7 +278,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
             fields = _cell_fields(campaign, group, combination, overrides)
             cell_spec, system = _resolve_spec(fields, source)
             if expect == "valid":
-                cell_spec = _with_thresholds(campaign.gate, cell_spec)
+                cell_spec = _with_thresholds(campaign.criteria, cell_spec)
             signatures = (
                 _bug_signatures(cell_spec, system) if stated_signatures is None else stated_signatures
             )

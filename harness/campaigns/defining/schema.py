@@ -52,11 +52,6 @@ def campaign_schema() -> Json:
     for owner in ("Campaign", "Group"):
         _retype(definitions[owner], "defaults", _reference("Defaults"))
         _retype(definitions[owner], "matrix", _reference("Matrix"))
-    criteria = definitions["Gate"]["properties"]
-    criteria["min_bite"] = _old_name(criteria["min_effective"], "min_effective")
-    keys = definitions["Campaign"]["properties"]
-    keys["criteria"] = keys["gate"]
-    keys["gate"] = _old_name(keys["criteria"], "criteria")
     return _document("Campaign", definitions)
 
 
@@ -110,10 +105,6 @@ def _retype(owner: Json, key: str, schema: Json) -> None:
     """Give a property another schema, and keep its description."""
     properties = owner["properties"]
     properties[key] = {"allOf": [schema], **_description(properties[key])}
-
-
-def _old_name(schema: Json, name: str) -> Json:
-    return {**schema, "deprecationMessage": f"This key is now called `{name}`.", "doNotSuggest": True}
 
 
 def _named(names: Iterable[str], other: Json = FILE) -> Json:

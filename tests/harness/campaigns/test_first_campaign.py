@@ -58,7 +58,7 @@ def test_a_first_guess_is_pointed_to_the_right_key(call, text, hint):
 def test_the_pass_criteria_have_two_names(tmp_path, key):
     path = tmp_path / "c.yaml"
     path.write_text(f"name: c\n{key}: {{max_recovery_s: 3}}\n")
-    assert load(path).gate.max_recovery_s == 3
+    assert load(path).criteria.max_recovery_s == 3
 
 
 def test_the_first_example_of_the_manual_can_be_copied(tmp_path):

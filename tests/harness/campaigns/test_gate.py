@@ -193,7 +193,7 @@ def test_unknown_runs_on_the_way_to_a_catch_do_not_count() -> None:
 def test_a_campaign_file_may_use_the_released_name_min_bite(tmp_path: Path) -> None:
     path = tmp_path / "c.yaml"
     path.write_text("name: c\ngate: {min_bite: {kill: 0.5}}\n")
-    assert load(path).gate.min_effective == {"kill": 0.5}
+    assert load(path).criteria.min_effective == {"kill": 0.5}
     path.write_text("name: c\ngate: {min_bite: 0.5, min_effective: 0.9}\n")
     with pytest.raises(UsageError, match="min_bite"):
         load(path)

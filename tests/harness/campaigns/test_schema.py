@@ -52,7 +52,6 @@ def test_every_built_in_and_example_campaign_is_accepted() -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "gate: {min_bite: 0.5}",
         "defaults: {nemesis: 'kill:n1:2s, partition:n0/n1', checkers: 'growth,./own.py', bug: null}",
         "defaults: {nemesis: none, system: ./client.py, promises: {skip: 'a,b'}}",
         "matrix: {nemesis: [kill, [kill, 'faults/own.py:one'], [], 'kill,pause'], concurrency: [3, 2n]}",

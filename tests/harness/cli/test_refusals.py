@@ -99,7 +99,7 @@ def test_flags(call: Call, argv: list[str], words: list[str]) -> None:
     assert not Path("store").exists()
 
 
-GOOD = "name: c\nmatrix:\n  nemesis: [[partition]]\nseeds: {start: 1, count: 2}\ngate: {invalid: 0}\n"
+GOOD = "name: c\nmatrix:\n  nemesis: [[partition]]\nseeds: {start: 1, count: 2}\ncriteria: {invalid: 0}\n"
 
 KILL = "{family: kill, shape: one, start_ms: 1, stop_ms: 2, target: all}"
 FILES = [
@@ -142,13 +142,13 @@ FILES = [
     ("name: c\nseeds: []\n", ["seeds", "empty"]),
     ("name: c\nseeds: {start: 9223372036854775807, count: 2}\n", ["seeds", "2**63"]),
     ("name: c\nseeds: {count: 1000000000}\n", ["seeds.count"]),
-    ("name: c\ngate: {invalid: none}\n", ["gate.invalid", "an integer"]),
-    ("name: c\ngate: {invlid: 0}\n", ["gate", "'invlid'", "'invalid'"]),
-    ("name: c\ngate: {min_ok_fraction: 2}\n", ["gate.min_ok_fraction"]),
-    ("name: c\ngate: {min_effective: {partition: high}}\n", ["gate.min_effective"]),
+    ("name: c\ncriteria: {invalid: none}\n", ["criteria.invalid", "an integer"]),
+    ("name: c\ncriteria: {invlid: 0}\n", ["criteria", "'invlid'", "'invalid'"]),
+    ("name: c\ncriteria: {min_ok_fraction: 2}\n", ["criteria.min_ok_fraction"]),
+    ("name: c\ncriteria: {min_effective: {partition: high}}\n", ["criteria.min_effective"]),
     (
-        "name: c\ngate: {min_effective: {partitoin: 0.5}}\n",
-        ["gate.min_effective", "'partitoin'", "'partition'"],
+        "name: c\ncriteria: {min_effective: {partitoin: 0.5}}\n",
+        ["criteria.min_effective", "'partitoin'", "'partition'"],
     ),
     ("name: c\nruns: 3\n", ["runs: expected a list, got an integer"]),
     ("name: c\nexpect: vlid\n", ["expect", "'vlid'", "'valid'"]),
