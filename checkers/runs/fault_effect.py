@@ -157,9 +157,9 @@ class FaultEffect:
 
 
 def _unrestored_size(found: Sequence[Fault]) -> str:
-    """Return a warning if the last change of members was not undone, and no permanent fault can explain that."""
+    """Return a warning if the last change of members was not undone."""
     changes = [fault for fault in found if fault.family == "membership" and fault.stop is not None]
-    if not changes or any(fault.permanent for fault in found):
+    if not changes:
         return ""
     last = changes[-1]
     if not last.evidence.get("unrestored"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -20,8 +20,37 @@ PATIENCE_NS = 10_000_000_000
 """A membership change that fails is tried again for the planned length of the fault, but at least for this long"""
 RETURN = 6
 """Restoring the cluster's size may take this many times as long as changing it: other faults may have to end."""
-UNFINISHED = frozenset({"not done in time", "given up"})
+GIVEN_UP = "given up"
+UNFINISHED = frozenset({"not done in time", GIVEN_UP})
 """the last lines of a log of ``regroup`` after which the members are not known for sure"""
+NOT_REMOVABLE = "{} cannot be removed now"
+"""the last line of a log of ``regroup`` if the cluster has said so"""
+
+
+class Regrouping(NamedTuple):
+    """The ``members`` that were asked for in the end, which include the ``kept`` ones that could not be removed."""
+
+    members: list[str]
+    kept: list[str]
+    log: list[str]
+
+
+async def _regroup(
+    port: MembershipPort, wanted: list[str], substitutes: list[str], deadline_ns: int
+) -> Regrouping:
+    """Change the members. For each that cannot be removed now, remove the next of the ``substitutes``."""
+    kept: list[str] = []
+    log: list[str] = []
+    while True:
+        lines = await port.regroup(wanted, deadline_ns)
+        log += lines
+        stays = next((node for node in port.nodes if NOT_REMOVABLE.format(node) in lines), None)
+        if stays is None:
+            return Regrouping(wanted, kept, log)
+        if len(kept) == len(substitutes):
+            return Regrouping(wanted, kept, [*log, GIVEN_UP])
+        wanted = [stays if node == substitutes[len(kept)] else node for node in wanted]
+        kept.append(stays)
 
 
 async def _wanted(fault: Fault, port: MembershipPort, stream: Draws) -> tuple[list[str], dict[str, Any]]:
@@ -61,13 +90,15 @@ async def _changed(port: MembershipPort, come: list[str], go: list[str]) -> dict
 async def applied(fault: Fault, port: MembershipPort, stream: Draws) -> AsyncIterator[Effect]:
     before = port.members
     wanted, detail = await _wanted(fault, port, stream)
-    come, go = [n for n in wanted if n not in before], [n for n in before if n not in wanted]
+    substitutes = [] if fault.shape == "explicit" else [n for n in wanted if n in before]
     since = port.now()
     patience = max(PATIENCE_NS, (fault.stop_ms - fault.start_ms) * 1_000_000)
-    record = {"shape": fault.shape, **detail, "members": list(before), "come": come, "go": go}
-    effect = Effect([*go, *come] or list(before), record)
     try:
-        changes = await port.regroup(wanted, since + patience)
+        wanted, kept, changes = await _regroup(port, wanted, substitutes, since + patience)
+        come, go = [n for n in wanted if n not in before], [n for n in before if n not in wanted]
+        choice = {"kept": kept} if kept else detail  # a substitute was not chosen for its role
+        record = {"shape": fault.shape, **choice, "members": list(before), "come": come, "go": go}
+        effect = Effect([*go, *come] or list(before), record)
         seen = await _changed(port, come, go)
         yield effect
         await linger(fault, port, since)
@@ -88,7 +119,8 @@ async def _restore_size(port: MembershipPort, stream: Draws, patience_ns: int) -
     """Restore the cluster's size: remove random members, or add random spares."""
     members = stream.shuffle(port.members)
     spares = stream.shuffle([n for n in port.nodes if n not in members])
-    return await port.regroup((members + spares)[: port.size], port.now() + RETURN * patience_ns)
+    wanted = (members + spares)[: port.size]
+    return (await _regroup(port, wanted, members[: port.size], port.now() + RETURN * patience_ns)).log
 
 
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
@@ -144,8 +176,9 @@ FAMILY = Family(
     words=Words(_phrase, _observed, rank=60),
     shrinking=Shrinking(pinned=_pinned),
     evidence="a node saw the membership change",
-    details="Nodes are added and removed one at a time, and every attempt is recorded. Healing restores the "
+    details="Nodes are added and removed one at a time, and every attempt is recorded. If a node cannot be "
+    "removed now, another one is, except with `explicit`. Healing restores the "
     "cluster's size, but not necessarily its original members. A valid run warns if that failed after its last "
-    "change, unless it has a permanent fault. A fault starts only after the previous one has "
+    "change. A fault starts only after the previous one has "
     "healed, and is skipped if its time has passed by then. The system must define membership requests.",
 )

@@ -14,6 +14,8 @@ from typing import Any, Protocol
 
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running.clients.caller import DEFINITE, RETRIED, Wire, client_name
+from harness.systems.port import PRECONDITION_FAILED
+from nemeses.types.membership import NOT_REMOVABLE
 from nodes.description import Membership
 from workloads.port import CallTimeoutError
 
@@ -195,7 +197,10 @@ class Roster:
         return await self._remove(membership, go, deadline_ns)
 
     async def regroup(self, wanted: Sequence[str], deadline_ns: int) -> list[str]:
-        """Add and remove nodes until the membership equals ``wanted``. Return a log line per attempted change."""
+        """Add and remove nodes until the membership equals ``wanted``. Return a log line per attempted change.
+
+        If the cluster says that a node cannot be removed now, the last line is ``NOT_REMOVABLE``.
+        """
         cluster, log, refusals = self._cluster, [], 0  # type: ClusterControl, list[str], int
         if self._membership is None:
             return ["this system does not support membership changes"]
@@ -218,6 +223,8 @@ class Roster:
             # Empty ``states`` means that the membership query went unanswered, so a change would fail too.
             if states and (to_add or to_remove):
                 what, answer = await self._change(to_add, to_remove, states, deadline_ns)
+                if not to_add and answer.startswith(f"error {PRECONDITION_FAILED}:"):
+                    return [*log, f"{what}: {answer}", NOT_REMOVABLE.format(to_remove[0])]
                 refusals = refusals + 1 if answer.startswith("error") else 0
                 if log[-1:] != [f"{what}: {answer}"]:
                     log.append(f"{what}: {answer}")

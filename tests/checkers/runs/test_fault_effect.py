@@ -311,7 +311,7 @@ def test_one_effective_fault_can_be_enough(killed: bool, any_fault: bool, verdic
         ([True], False, True),
         ([False, True], False, True),
         ([True, False], False, False),
-        ([True], True, False),
+        ([True], True, True),
     ],
 )
 def test_a_cluster_that_ends_with_another_size_gets_a_warning(unrestored, has_permanent_fault, warns):

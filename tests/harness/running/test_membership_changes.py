@@ -9,13 +9,16 @@ from types import SimpleNamespace
 import pytest
 
 from harness.diagnosis.run_summary import warned
+from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.ending import quiet_period
 from harness.running.faults.membership_changes import Roster
 from harness.running.run import execute
 from nemeses.fault import Fault
+from nemeses.types import membership as membership_fault
 from nodes.description import Membership
 from tests.checkers.histories import History
+from tests.nemeses.fake import FakePort
 from workloads.port import CallTimeoutError
 
 FOUNDERS = ("n0", "n1", "n2")
@@ -225,3 +228,63 @@ def test_a_valid_run_warns_if_a_removed_member_could_not_be_replaced(tmp_path, m
     outcome = execute(spec, tmp_path / "run", report=False)
     assert outcome.verdict == "valid"
     assert any("no room" in result.why for result in warned(outcome.results)) != can_add
+
+
+def test_a_removal_that_fails_its_precondition_names_the_node():
+    cluster = Cluster(remove_member=[22])
+    assert cluster.regroup("n1", "n2")[-1] == membership_fault.NOT_REMOVABLE.format("n0")
+    assert not cluster.roster.leaving
+
+
+class Keeping(FakePort):
+    """A cluster that adds any node, but does not remove those in ``fixed``."""
+
+    def __init__(self, fixed):
+        super().__init__(3, spares=2)
+        self.fixed = fixed
+
+    async def regroup(self, members, _deadline_ns):
+        self.members = tuple(dict.fromkeys((*self.members, *members)))
+        for node in [node for node in self.members if node not in members]:
+            if node in self.fixed:
+                return [membership_fault.NOT_REMOVABLE.format(node)]
+            self.members = tuple(other for other in self.members if other != node)
+        return ["ok"]
+
+
+def changed(port, shape, target, seed=1):
+    """Inject a fault, and return its effect and the members while it lasted."""
+
+    async def inject():
+        fault = Fault(start_ms=0, stop_ms=1, family="membership", shape=shape, target=target)
+        async with membership_fault.applied(fault, port, Streams(seed).stream("test")) as effect:
+            during = port.members
+        return effect, during
+
+    return asyncio.run(inject())
+
+
+@pytest.mark.parametrize(
+    ("shape", "size"), [("remove", 2), ("replace", 3), ("shrink", 1), ("turnover", 3), ("grow", 5)]
+)
+def test_another_node_goes_if_the_leader_cannot_be_removed(shape, size):
+    for seed in range(10):
+        port = Keeping({"n0"})
+        effect, during = changed(port, shape, "leader", seed)
+        assert ("n0" in during, len(during)) == (True, size)
+        assert effect.detail["go"] == [node for node in FOUNDERS if node not in during]
+        assert effect.evidence["bit"]
+        assert len(effect.evidence["after"]) == port.size
+
+
+@pytest.mark.parametrize(
+    ("fixed", "shape", "target"), [(FOUNDERS, "remove", "one"), ({"n0"}, "explicit", ("n1", "n2"))]
+)
+def test_a_removal_without_a_substitute_has_no_effect(fixed, shape, target):
+    effect, during = changed(Keeping(fixed), shape, target)
+    assert (during, effect.evidence["bit"]) == (FOUNDERS, False)
+
+
+def test_a_cluster_that_can_remove_nobody_stays_too_large():
+    port = Keeping({f"n{i}" for i in range(5)})
+    assert changed(port, "add", "one")[0].evidence["unrestored"]
