@@ -13,9 +13,9 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import FAIL, NIL, OK, STR, Column, History
-from checkers.formatting import plural
 from checkers.synonyms import spelled, usual
 from checkers.unused import flags
+from splitbrain_io.english import count
 
 CODES = frozenset({"20", "404"})
 """Maelstrom's and HTTP's"""
@@ -63,7 +63,7 @@ def with_absent_reads(history: History, *, as_text: bool = False) -> History:
     result.value = kind, word = Column(history.value.kind.copy(), history.value.word.copy())
     kind[absent], word[absent] = (STR, result.strings.index("")) if as_text else (NIL, 0)
     note = (
-        f"counted as finding the key absent: {plural(len(absent), 'failed read')} (first at op "
+        f"counted as finding the key absent: {count(len(absent), 'failed read')} (first at op "
         f"{history.index[absent[0]]}); to ignore errors, pass {flags({}, {'fields': {'error': None}})}"
     )
     result.notes += (note,)

@@ -23,7 +23,7 @@ import numpy as np
 from checkers.columns import BOOL, INT, LIST, MAP, NIL, OK, OTHER, STR, History, Int64
 from checkers.formats._fields import SEPARATOR
 from checkers.formats._vocabulary import OUTCOMES, PREVIOUS_NAMES, role_of
-from checkers.formatting import canonical, listing
+from checkers.formatting import canonical
 from checkers.functions import PLAIN
 from checkers.models.locks import token_in
 from checkers.models.returning import IGNORED, NEW, PREVIOUS, SUCCESS
@@ -31,6 +31,7 @@ from checkers.operations import Pairs, pair
 from checkers.record import Checker
 from checkers.synonyms import spelled, usual
 from checkers.unused import ANY, INVALID, NOT_INVALID, VALID, Options, Then, Unused, flags
+from splitbrain_io.english import listing
 
 UPDATES = frozenset(
     {"write", "cas", "delete", "add", "inc", "dec", "append", "enqueue", "push"}
@@ -277,7 +278,7 @@ def _of_arguments(values: _Values, options: Options) -> Iterator[Unused]:
         is_plain = np.isin(history.value.kind[asked], (INT, STR, OTHER)) & (history.key.kind[asked] == NIL)
         arguments = values.distinct(asked, 4) if is_plain.all() else []
         if any(arguments) and (f == "read" or len(arguments) > 1):
-            op, shown = history[int(asked[0])], listing([*map(str, arguments)], 3)
+            op, shown = history[int(asked[0])], listing([*map(str, arguments)], 4, last=", ")
             what = f"op {op.index}: `{op.f}` has arguments ({shown:.80}) that may be keys"
             got = values.answers(op.f)
             is_echo = got.count and not got.nils and all(type(value) is dict for value in got.values)

@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
-from checkers.formatting import listing
 from checkers.history import NEMESIS, Op
 from checkers.runs import earlier
+from splitbrain_io.english import listing
 
 PHASE = "phase"
 MAIN, FINAL = "main", "final"

@@ -67,17 +67,6 @@ def perhaps_initial(value: Any) -> str:
     return f" If that is the initial value, set the option initial={canonical(value).decode()}."
 
 
-def plural(count: int, noun: str) -> str:
-    """Format a count with its noun: ``1 fault``, ``2 faults``."""
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
-
-
 def how_often(count: int) -> str:
     """Format a number of occurrences: ``once``, ``twice``, ``3 times``."""
     return {1: "once", 2: "twice"}.get(count, f"{count} times")
-
-
-def listing(items: Sequence[object], limit: int = 8) -> str:
-    """Join at most ``limit`` items with commas, such as ``1, 2, 3 and 5 more``."""
-    shown = ", ".join(str(item) for item in items[:limit])
-    return f"{shown} and {len(items) - limit} more" if len(items) > limit else shown

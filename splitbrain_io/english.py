@@ -17,14 +17,14 @@ def count(n: int, noun: str, plural: str | None = None) -> str:
     return f"{n:,} {noun if n == 1 else plural or noun + 's'}"
 
 
-def listing(items: Sequence[str], limit: int = 6) -> str:
+def listing(items: Sequence[object], limit: int = 6, *, last: str = " and ") -> str:
     """Join items: ``a``, ``a and b``, ``a, b and c``, and ``a, b, c and 9 more`` beyond ``limit``."""
-    shown = list(items)
-    if len(shown) > limit:
-        shown = [*shown[: limit - 1], f"{len(shown) - limit + 1} more"]
+    shown = [str(item) for item in items[:limit]]
+    if len(items) > limit:
+        shown[-1] = f"{len(items) - limit + 1} more"
     if len(shown) < 2:
         return "".join(shown)
-    return f"{', '.join(shown[:-1])} and {shown[-1]}"
+    return f"{', '.join(shown[:-1])}{last}{shown[-1]}"
 
 
 def duration(ns: int) -> str:

@@ -22,10 +22,10 @@ from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Conviction, Statement, convictions, line, offence, short
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import listing
 from checkers.honest_trace import liars
 from checkers.record import TraceEvent
 from checkers.result import Result, partly_checked
+from splitbrain_io.english import listing
 
 HEIGHTS_MAX = 10_000
 """This many latest heights keep all statements; earlier ones only if they may show an anomaly or a new liar."""

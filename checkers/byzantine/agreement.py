@@ -13,10 +13,11 @@ from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Statement, short
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import canonical, plural, seconds
+from checkers.formatting import canonical, seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, partly_checked
 from checkers.stepwise import integer
+from splitbrain_io.english import count
 
 HEIGHTS_MAX = 100_000
 """decisions are kept for this many of the latest heights"""
@@ -168,7 +169,7 @@ class BftAgreement(HonestChecker):
                 [],
                 [event.index],
                 f"{event.node} decided {short(decision.id)} at height {decision.height} with signatures from "
-                f"{plural(len(votes), 'node')}, of which {signed} matched a precommit for that value in "
+                f"{count(len(votes), 'node')}, of which {signed} matched a precommit for that value in "
                 f"round {decision.round}; a quorum is "
                 f"{self.chain.quorum} of {len(self.chain.keys)}",
                 node=event.node,

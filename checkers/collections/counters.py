@@ -29,13 +29,14 @@ import msgspec
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import canonical, identity, listing, moment, plural, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.lost_disks import EXCUSES
 from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 from checkers.synonyms import SIGNS
+from splitbrain_io import english
 
 SPAN_MAX = 1 << 22
 """The widest range of sums that is tracked as a bitmap."""
@@ -112,7 +113,7 @@ class Sums(msgspec.Struct, frozen=True):
     def shown(self, offset: int, limit: int = 6) -> str:
         """Format the sums, each increased by ``offset``, as at most ``limit`` ranges: ``3 to 5, 8``."""
         if self.sparse:
-            return listing([str(number + offset) for number in sorted(self.sparse)], limit)
+            return english.listing([str(number + offset) for number in sorted(self.sparse)], limit, last=", ")
         if not self.bits:
             low, high = self.low + offset, self.high + offset
             return str(low) if low == high else f"{low} to {high}"
@@ -329,7 +330,7 @@ class PnCounter(Running):
     def _explain_allowed_sums(self, read: _Read) -> str:
         sums = self._sums(read, [])
         count = len(read.maybe)
-        open_ = f", with {plural(count, 'addition')} in flight" if count else ""
+        open_ = f", with {english.count(count, 'addition')} in flight" if count else ""
         past = (
             f", plus indeterminate additions (possible sums: {read.crashed.shown(0)})"
             if read.crashed.low or read.crashed.high

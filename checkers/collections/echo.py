@@ -8,11 +8,12 @@ import numpy as np
 
 from checkers.columns import OK, columnar
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import canonical, listing, moment, who
+from checkers.formatting import canonical, moment, who
 from checkers.operations import operations, pair
 from checkers.record import Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX, Findings, conclude
+from splitbrain_io.english import listing
 
 
 class Echo:

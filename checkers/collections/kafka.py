@@ -49,13 +49,14 @@ from checkers.declarations import (
     option_value,
 )
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import canonical, identity, listing, moment, plural, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import FINAL_FROM, PREFILLED
 from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 from checkers.txn.isolation import of_transactions
+from splitbrain_io import english
 
 VERBS = {SEND: "sent", POLL: "polled"}
 UNSEEN = "unseen"
@@ -459,7 +460,7 @@ class Kafka(Running):
                     f"{_describe_operation(pair.then.by)} {VERBS[kind]} {_describe_message(pair.then.message)} "
                     f"at offset {then} directly after offset {first}"
                     + ("" if pair.prefix else f" (its position at {moment(pair.first.by.done)})")
-                    + f", skipping {plural(len(skipped), 'message')}: {listing(values)}"
+                    + f", skipping {english.count(len(skipped), 'message')}: {english.listing(values)}"
                 )
                 tell(f"{pair.prefix}{kind}-skip", [pair.first.by, pair.then.by], text)
         for log in self._logs.values():
@@ -510,8 +511,8 @@ class Kafka(Running):
             sends = [send for send in sends if (at := log.offset(send.value)) is None or at > passed]
         if sends and (done := sends[0].done) is not None:
             text = (
-                f"key {log.key}: the log acknowledged {plural(len(sends), 'message')} "
-                f"({listing([_value(send.value) for send in sends])}), the first to {who(done)} at "
+                f"key {log.key}: the log acknowledged {english.count(len(sends), 'message')} "
+                f"({english.listing([_value(send.value) for send in sends])}), the first to {who(done)} at "
                 f"{moment(done)}, but {fate}. {WAIT_HINT if self._delivery.has_phases else ''}{UNSEEN_HINT}"
             )
             tell(UNSEEN, [Witness(sends[0].invoke, done), *polls], text)

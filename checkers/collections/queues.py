@@ -30,13 +30,14 @@ from checkers.declarations import (
     OptionType,
     Severity,
 )
-from checkers.formatting import canonical, how_often, identity, moment, plural, who
+from checkers.formatting import canonical, how_often, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import PREFILLED
 from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
 from checkers.scope import tolerating
+from splitbrain_io.english import count
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
@@ -232,9 +233,9 @@ class Queue(Running):
 
     def _with_repeats(self, result: Result) -> Result:
         """Add the repeated deliveries that ``at_least_once`` allows."""
-        count = 0 if self._once else self._counts["repeated"]
+        repeated = 0 if self._once else self._counts["repeated"]
         what = "a value was delivered more often than it was enqueued"
-        return tolerating(result, Tolerated("duplicated", count, what, {"at_least_once": False}))
+        return tolerating(result, Tolerated("duplicated", repeated, what, {"at_least_once": False}))
 
     def guarantee_for(self, options: Mapping[str, Any]) -> str:
         """Return the guarantee, which says whether a value may be delivered again."""
@@ -320,7 +321,7 @@ class TotalQueue(Queue):
 
     def _explain_unknown(self, waiting: int) -> str:
         if any(queue.waiting and queue.empty is None for queue in self.queues.values()):
-            return f"{plural(waiting, 'value')} remained undelivered, but the queue was never observed to be empty"
+            return f"{count(waiting, 'value')} remained undelivered, but the queue was never observed to be empty"
         after = sum(
             1
             for queue in self.queues.values()
@@ -329,11 +330,11 @@ class TotalQueue(Queue):
         )
         if after:
             return (
-                f"{plural(after, 'value')} remained undelivered, but had been enqueued after the queue was "
+                f"{count(after, 'value')} remained undelivered, but had been enqueued after the queue was "
                 "last observed to be empty"
             )
         return (
-            f"{plural(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. If "
+            f"{count(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. If "
             "a dequeue that fails or times out never removes a value, set the checker option `crashed_take: false`"
         )
 
@@ -346,7 +347,7 @@ class TotalQueue(Queue):
             if empty is None
             else f", although {who(empty)} found the queue empty at {moment(empty)}"
         )
-        unknown = f"; indeterminate dequeues can account for at most {plural(crashed, 'value')}" * (
+        unknown = f"; indeterminate dequeues can account for at most {count(crashed, 'value')}" * (
             bool(crashed) and self._crashed_take
         )
         shown = canonical(value.value).decode()

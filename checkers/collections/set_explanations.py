@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from checkers.formatting import canonical, identity, listing, moment, plural, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.options import ASSUMED_CONVERGENCE
 from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings
 from checkers.scope import tolerating
+from splitbrain_io import english
 
 ADDS = frozenset({"add", "broadcast"})
 UNACKNOWLEDGED = "unacknowledged-divergence"
@@ -82,10 +83,10 @@ def lost(
     """
     had: dict[str, Any] = {}
     if lacking:
-        fate = f"is missing from the final reads of {listing([replica_of(read) for read in lacking])}"
+        fate = f"is missing from the final reads of {english.listing([replica_of(read) for read in lacking])}"
         if having:
             had["had"] = [replica_of(read) for read in having]
-            fate += f"; it was present on {listing(had['had'])}"
+            fate += f"; it was present on {english.listing(had['had'])}"
     else:
         assert element.absent is not None
         lacking = [element.absent]
@@ -177,9 +178,9 @@ def duplicated(found: Findings, read: Operation) -> None:
     done, values = read.completion, read.completion.value
     names = [identity(value) for value in values]
     twice = [value for at, value in enumerate(values) if names[at] in names[:at]]
-    shown = listing([canonical(v).decode() for v in twice])
+    shown = english.listing([canonical(v).decode() for v in twice])
     text = (
-        f"the read by {who(done)} at {moment(done)} returned {plural(len(twice), 'element')} more than once: "
+        f"the read by {who(done)} at {moment(done)} returned {english.count(len(twice), 'element')} more than once: "
         f"{shown}"
     )
     found.keep("duplicated", read.indexes(), text)

@@ -7,10 +7,11 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from checkers.consistency.subsets import Subsets, Transfer
-from checkers.formatting import listing, moment, plural, who
+from checkers.formatting import moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import ASSUMED_CONVERGENCE
 from checkers.running import Findings
+from splitbrain_io.english import count, listing
 
 ROUNDING = 1e-9
 """the fraction by which a fractional balance may differ from the sum of its transfers"""
@@ -131,7 +132,7 @@ class ExpectedBalances:
         expected = {account: self._expected(account) for account in read.balances}
         differing = [account for account in expected if expected[account] != read.balances[account]]
         unsure = (
-            f", and no subset of the {plural(len(self._unsure), 'transfer')} with an unknown outcome "
+            f", and no subset of the {count(len(self._unsure), 'transfer')} with an unknown outcome "
             "explains the difference"
         )
         text = (
@@ -188,7 +189,7 @@ def _key(balances: Mapping[str, Any]) -> Hashable:
 
 
 def _shown(balances: Mapping[str, Any], accounts: list[str]) -> str:
-    return "{" + listing([f"{account}: {balances[account]}" for account in accounts], 12) + "}"
+    return "{" + listing([f"{account}: {balances[account]}" for account in accounts], 12, last=", ") + "}"
 
 
 def _transfer(op: Op) -> Transfer:

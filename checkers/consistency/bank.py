@@ -34,12 +34,13 @@ from checkers.declarations import (
     Severity,
 )
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import canonical, listing, moment, who
+from checkers.formatting import canonical, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import FINAL_FROM, UNACKNOWLEDGED_CONVERGE, diverged
 from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
+from splitbrain_io.english import listing
 
 BOUNDS_ONLY = (
     "the final balances were compared only with bounds, because the transfers of unknown outcome could not be "
@@ -182,7 +183,7 @@ class Bank(Running):
         if self._total is None:
             self._total = total
         if not _same(total, self._total):
-            shown = listing([f"{a}: {b}" for a, b in balances.items()], 12)
+            shown = listing([f"{a}: {b}" for a, b in balances.items()], 12, last=", ")
             gone = len(self._accounts - balances.keys()) if self._accounts is not None else 0
             lacking = f"; {gone} accounts are missing" if gone else ""
             text = f"a total balance of {total} instead of {self._total}{self._source} ({shown}{lacking})"

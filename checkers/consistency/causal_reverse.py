@@ -18,10 +18,11 @@ from collections.abc import Hashable
 from typing import Any
 
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import canonical, identity, listing, moment, plural, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
+from splitbrain_io.english import count, listing
 
 WRITES = frozenset({"write", "insert", "add"})
 SHOWN = 8
@@ -95,7 +96,7 @@ class CausalReverse(Running):
         shown = listing([canonical(done.value).decode() for _, done in missing], SHOWN)
         text = (
             f"{who(op)} read the value {canonical(write.value).decode()} at {moment(op)}, but missed "
-            f"{plural(len(missing), 'value')} ({shown}) written earlier. The write of "
+            f"{count(len(missing), 'value')} ({shown}) written earlier. The write of "
             f"{canonical(write.value).decode()} began at {moment(write)}, after every missing write had "
             "been acknowledged"
         )

@@ -19,11 +19,12 @@ from typing import Any, NamedTuple
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Requires
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import canonical, identity, listing, moment, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import R, micro_ops, outcome
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
+from splitbrain_io.english import listing
 
 SAME_ORDER = "All readers see independent writes in the same order."
 NONE_LOST = "The final reads show every acknowledged write."

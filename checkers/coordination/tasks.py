@@ -45,13 +45,14 @@ from checkers.coordination.task_plan import NEVER, PLANNING, Plan, duration, lis
 from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
-from checkers.formatting import canonical, identity, listing, plural, seconds, who
+from checkers.formatting import canonical, identity, seconds, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
 from checkers.result import Result
 from checkers.running import Running, conclude
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, number
+from splitbrain_io.english import count, listing
 
 HOLDER_REQUESTS = {
     "renew": "renewal",
@@ -685,10 +686,10 @@ class Tasks(Running):
         why = "" if self._claimed else "no task was claimed"
         left = [_name(task) for task in self._open_tasks.values() if not self._may_be_finished(task)]
         if self._claimed and self._final and left and not self._given_up:
-            why = f"{plural(len(left), 'task')} had no result at the end of the run ({listing(left, 3)})"
+            why = f"{count(len(left), 'task')} had no result at the end of the run ({listing(left, 3)})"
         if self._reused:
             why = (
-                f"could not check {plural(self._reused, 'operation')} on tasks that may have been purged and added"
+                f"could not check {count(self._reused, 'operation')} on tasks that may have been purged and added"
                 " again; give each task a new name"
             )
         result = conclude(self.name, self.anomalies, self.found, coverage, why)

@@ -13,11 +13,11 @@ from typing import Any
 
 from checkers.columns import INVOKE, LIST, NEMESIS, NIL, TYPES, History
 from checkers.formats._vocabulary import FIELDS, FLAGS, NOTES, OUTCOMES, ROLES, role_of, sense_of, time_of
-from checkers.formatting import plural
 from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError
 from checkers.synonyms import is_function, spelled
 from checkers.unused import flags
+from splitbrain_io.english import count
 lazy from checkers.formats import _layout, _times
 
 Record = dict[str, Any]
@@ -229,7 +229,7 @@ class Fields:
     def notes(self) -> list[str]:
         """Name what was not read."""
         found = [f"fields not read: {', '.join(self.unread)}"] if self.unread else []
-        return found + ([f"{plural(self.markers, 'comment or marker line')} skipped"] if self.markers else [])
+        return found + ([f"{count(self.markers, 'comment or marker line')} skipped"] if self.markers else [])
 
     def check(self, history: History, path: Path) -> None:
         """Raise MalformedHistoryError if a required field, such as ``value``, seems to be misnamed in the file."""

@@ -16,13 +16,14 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
-from checkers.formatting import listing, plural, seconds
+from checkers.formatting import seconds
 from checkers.liveness.quorums import ENDS, LIVES, Health, allowance_ns
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result, Tolerated, partly_checked
 from checkers.scope import tolerating
 from checkers.stepwise import SECOND, FaultAware, integer
+from splitbrain_io import english
 
 SETTLE_S = 2.0
 SHOWN_MAX = 12
@@ -192,7 +193,7 @@ class Elections(FaultAware):
         return found
 
     def _unsettled(self, changes: list[_Term], first: int, last: int) -> Anomaly:
-        summary = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
+        summary = english.listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
         text = (
             f"the leader changed {len(changes)} times among fault-free nodes from {seconds(first)} to "
             f"{seconds(last)}: {summary}. At most {self._changes_max:g} changes are allowed"
@@ -224,6 +225,6 @@ class Elections(FaultAware):
         text = (
             f"there was no leader at the end of the run ({seconds(self._end)}), although no temporary fault had been "
             f"active for {seconds(self._end - calm[-1][0] + self._settle)}. {lost}, and the highest term was "
-            f"{self._high} ({plural(len({t.number for t in self._terms}), 'term')} appeared in the trace)"
+            f"{self._high} ({english.count(len({t.number for t in self._terms}), 'term')} appeared in the trace)"
         )
         return [Anomaly("no-leader", [], sorted(set(events)), text, {"term": self._high})]

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from checkers.exemptions import Exemption
-from checkers.formatting import listing, plural, seconds
+from checkers.formatting import seconds
 from checkers.liveness.contention import RETURNS, TAKES
 from checkers.liveness.excuses import Context, Excuse, excuse_for
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
@@ -20,6 +20,7 @@ from checkers.liveness.service import Ending, Failure, Streak
 from checkers.liveness.streaks import error_text
 from checkers.liveness.timeline import Timeline
 from checkers.stepwise import SECOND, names
+from splitbrain_io.english import count, listing
 
 OVERDUE_MIN = 3
 SHOWN_MAX = 5
@@ -270,7 +271,7 @@ class Rule:
         but = f" (the trace does not show {down} running throughout)" if down else ""
         text = (
             f"{subject} from {seconds(facts['since_ns'])} to {seconds(facts['until_ns'])} "
-            f"({plural(facts['failed'], 'request')} failed), although "
+            f"({count(facts['failed'], 'request')} failed), although "
             f"{healthy if any(facts['quorum']) else 'no temporary fault had been active'} since at least "
             f"{seconds(outage.healthy)}{but}. A request still failed that was sent "
             f"{seconds(facts['allowance_ns'])} later, at "

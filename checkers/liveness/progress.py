@@ -28,7 +28,7 @@ from checkers.declarations import (
 )
 from checkers.exemptions import with_exemptions
 from checkers.faults import FINAL, MAIN, PHASE, PROBE, Fault
-from checkers.formatting import canonical, identity, listing, plural, seconds
+from checkers.formatting import canonical, identity, seconds
 from checkers.history import Op
 from checkers.liveness.contention import HELD, Contention
 from checkers.liveness.excuses import Excuse
@@ -45,6 +45,7 @@ from checkers.record import Record, TraceEvent
 from checkers.result import SHORT_FAULTS, Anomaly, Result, partly_checked
 from checkers.running import Running
 from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, widest_span
+from splitbrain_io.english import count, listing
 
 NEEDS = OptionType(
     "a map from names to lists of op indexes",
@@ -454,7 +455,7 @@ class Progress(Running):
         if not any(health.recovered(quorum, faults, after.since, after.until) for quorum in quorums):
             return []
         text = (
-            f"{_describe_heal(heal)}; only {plural(after.served, 'operation')} succeeded "
+            f"{_describe_heal(heal)}; only {count(after.served, 'operation')} succeeded "
             f"between {seconds(after.since)} and {seconds(after.until)}; at the throughput before the first fault, "
             f"about {demand} would have succeeded"
         )

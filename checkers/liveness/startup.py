@@ -29,7 +29,7 @@ from checkers.declarations import (
 )
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import away
-from checkers.formatting import plural, seconds
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.liveness import repairs
 from checkers.liveness.quorums import LIVES, Health
@@ -39,6 +39,7 @@ from checkers.result import Anomaly, Result, partly_checked
 from checkers.runs import crashes
 from checkers.scope import tolerating
 from checkers.stepwise import SECOND, FaultAware, names, widest_span
+from splitbrain_io.english import count
 
 STARTUP_S = 10.0
 
@@ -232,7 +233,7 @@ class Startup(FaultAware):
         if self._end - since < self._patience:
             return []
         seen = self._lives.keys() | self._answers.keys() | self._liars | away(self._nemesis.faults())
-        others = plural(len(self._lives), "other node")
+        others = count(len(self._lives), "other node")
         shown = sorted(life.event for life in self._lives.values())[: crashes.SHOWN_MAX]
         return [
             Anomaly(

@@ -10,10 +10,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import listing, seconds
+from checkers.formatting import seconds
 from checkers.record import TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
+from splitbrain_io.english import listing
 
 
 class Storm(Stepwise):

@@ -26,13 +26,14 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
-from checkers.formatting import identity, plural, seconds
+from checkers.formatting import identity, seconds
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Passed, Positions
 from checkers.requests import named, parse
 from checkers.result import Anomaly, Result, partly_checked
 from checkers.stepwise import Stepwise, integer, names
+from splitbrain_io.english import count
 
 REMEMBERED = 100_000
 """how many values are remembered with their proposal and the place of their first decision"""
@@ -425,7 +426,7 @@ class Agreement(Stepwise):
                 f"{gone.known.node} delivered {gone.told()} ({_nth(gone.index)}, at "
                 f"{seconds(gone.known.time)}), but {node} delivered {_text(gone.event.data['value'])} "
                 f"(at {seconds(gone.event.time)}) instead. The two sequences diverge after "
-                f"{plural(gone.index - 1, 'value')}",
+                f"{count(gone.index - 1, 'value')}",
                 {"nodes": [gone.known.node, node], "index": gone.index},
             )
             for node, gone in self._diverged.items()
@@ -439,7 +440,7 @@ class Agreement(Stepwise):
         for process, (number, value, event) in sorted(self._claims.items()):
             invoked = self._invoked.get(process, 0)
             if number > invoked:
-                told = f"only {plural(invoked, 'operation')}" if invoked else "no operations"
+                told = f"only {count(invoked, 'operation')}" if invoked else "no operations"
                 text = (
                     f"{event.node} decided {named(value)} ({_when(event)}), but that request was never sent: "
                     f"client {process} invoked {told}"
@@ -456,7 +457,7 @@ class Agreement(Stepwise):
                 [],
                 [event.index],
                 f"{event.node} decided {_text(value)} ({_when(event)}), which was never proposed (the trace "
-                f"has {plural(self._proposals, 'proposal')})",
+                f"has {count(self._proposals, 'proposal')})",
                 {"node": event.node, "value": value},
             )
             for value, event in self._unproposed.values()

@@ -22,7 +22,7 @@ from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Extent, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import MAIN, phase_position
-from checkers.formatting import listing, seconds
+from checkers.formatting import seconds
 from checkers.honest_trace import LYING
 from checkers.liveness.positions import NEVER, SCALES, Stall
 from checkers.liveness.quorums import CONTESTED, KINDS, STEPS, Health, allowance_ns
@@ -31,6 +31,7 @@ from checkers.liveness.timeline import Spans, Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked, partly_checked
 from checkers.stepwise import SECOND, FaultAware, names, number
+from splitbrain_io.english import listing
 
 SETTLE_S = 10.0
 

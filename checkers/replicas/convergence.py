@@ -41,17 +41,7 @@ from checkers.declarations import (
 )
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import FINAL, PHASE, away, faults
-from checkers.formatting import (
-    canonical,
-    identities,
-    identity,
-    listing,
-    moment,
-    plural,
-    quantiles_ms,
-    seconds,
-    who,
-)
+from checkers.formatting import canonical, identities, identity, moment, quantiles_ms, seconds, who
 from checkers.history import Op
 from checkers.liveness.positions import NEVER
 from checkers.lost_disks import EXCUSES
@@ -62,6 +52,7 @@ from checkers.running import Running
 from checkers.runs.stats import NO_SUCH_KEY, error_code, refused
 from checkers.scope import tolerating
 from checkers.stepwise import SECOND, number
+from splitbrain_io.english import count, listing
 
 NODES_MIN = 2
 UNACKNOWLEDGED = "unacknowledged"
@@ -329,7 +320,7 @@ class Convergence(Running):
             coverage["keys_with_unacknowledged_divergence"] = keys
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
-            why = f"the nodes disagreed on {len(diverged)} of {plural(len(compared), 'key')} at the end of the run"
+            why = f"the nodes disagreed on {len(diverged)} of {count(len(compared), 'key')} at the end of the run"
             return Result("invalid", self.name, [*diverged, *late], why, coverage)
         if late:
             return Result("invalid", self.name, late, late[0].explanation, coverage)
@@ -339,7 +330,7 @@ class Convergence(Running):
             return not_checked(self.name, why, coverage)
         if not compared:
             why = (
-                f"{plural(len(nodes), 'node')} responded to the final reads; a comparison needs at least "
+                f"{count(len(nodes), 'node')} responded to the final reads; a comparison needs at least "
                 f"{NODES_MIN}"
             )
             return Result("unknown", self.name, why=why, coverage=coverage)
@@ -508,7 +499,7 @@ def _null_or_empty(key: bytes, reads: list[Operation], updates: list[InFlight]) 
 def _shown(parts: tuple[bytes, ...], reference: tuple[bytes, ...]) -> str:
     if len(parts) == 2 and parts[1] == b"":
         return parts[0].decode()
-    shown = plural(len(parts), "element") if parts else "nothing"
+    shown = count(len(parts), "element") if parts else "nothing"
     if parts != reference and b"" not in reference:
         known, own = frozenset(reference), frozenset(parts)
         missing = [p.decode() for p in reference if p not in own]

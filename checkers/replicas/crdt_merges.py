@@ -30,10 +30,11 @@ from typing import Any
 import msgspec
 
 from checkers.collections.counters import Sums
-from checkers.formatting import canonical, identity, moment, plural, who
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.stepwise import MS
 from checkers.synonyms import SIGNS
+from splitbrain_io import english
 
 
 class Update(msgspec.Struct, gc=False):
@@ -194,8 +195,8 @@ def counter(case: Case, value: Any) -> Iterator[Wrong]:
         return
     unknown = [u for u in case.updates if u.done is None]
     explanation = (
-        f"the sum of the {plural(len(case.updates) - len(unknown), 'acknowledged update')} is {certain}; "
-        f"allowing for {plural(len(unknown), 'indeterminate update')}, the possible totals are "
+        f"the sum of the {english.count(len(case.updates) - len(unknown), 'acknowledged update')} is {certain}; "
+        f"allowing for {english.count(len(unknown), 'indeterminate update')}, the possible totals are "
         f"{sums.shown(certain)}"
     )
     under = type(value) is not int or value < certain

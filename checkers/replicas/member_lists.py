@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Container, Mapping, Sequence
 
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import listing, moment, who
+from checkers.formatting import moment, who
 from checkers.history import Op
 from checkers.result import Anomaly
 from checkers.stepwise import KEPT_MAX
+from splitbrain_io.english import listing
 
 ALIVE, SUSPECT = "alive", "suspect"
 HINT = "If the lists need not be accurate, pass --promise skip=membership"

@@ -34,13 +34,14 @@ from checkers import options as shared
 from checkers.declarations import BOOLEAN, NUMBER, TEXTS, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
-from checkers.formatting import how_often, listing, seconds
+from checkers.formatting import how_often, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.replicas.member_lists import MemberLists
 from checkers.result import Anomaly, Result, Tolerated
 from checkers.scope import tolerating
 from checkers.stepwise import MS, SECOND, FaultAware, Stepwise, integer, names, number
+from splitbrain_io.english import listing
 
 SETTLE_S = 10.0
 ALIVE, SUSPECT, DEAD, LEFT = "alive", "suspect", "dead", "left"

@@ -42,7 +42,7 @@ from typing import Any
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Severity
-from checkers.formatting import listing, seconds
+from checkers.formatting import seconds
 from checkers.honest_trace import LYING
 from checkers.record import Record, TraceEvent
 from checkers.replicas.raft_elections import ElectionRules
@@ -50,6 +50,7 @@ from checkers.replicas.raft_events import INTEGERS, expect
 from checkers.replicas.raft_mirror import INDEX_BITS, Mirror
 from checkers.requests import named
 from checkers.result import Result
+from splitbrain_io.english import listing
 
 
 def _invariant(name: str, meaning: str, severity: Severity | None = None) -> AnomalyType:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import insort
 from collections.abc import Sequence
 
-from checkers.formatting import listing
+from splitbrain_io.english import listing
 
 Voters = tuple[str, ...]
 

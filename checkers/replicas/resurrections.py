@@ -11,9 +11,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from checkers.formatting import canonical, listing, plural, seconds
+from checkers.formatting import canonical, seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
+from splitbrain_io.english import count, listing
 
 KIND = "resurrected-element"
 
@@ -124,7 +125,7 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
     ignorant = heard is None or heard.index > back.index
     why = f"{source} had not yet learned of the remove, and " if ignorant else ""
     others = sorted({event.node for event, _ in story.returns[1:]} - {taker})
-    spread = f". {plural(len(others), 'more node')} then accepted it: {listing(others)}" if others else ""
+    spread = f". {count(len(others), 'more node')} then accepted it: {listing(others)}" if others else ""
     text = (
         f"How the element reappeared: {_undone(remove)}. At {seconds(back.time)} {source} sent the element "
         f"back to {taker}. {why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated "

@@ -15,12 +15,13 @@ from typing import Any
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType
-from checkers.formatting import listing, seconds
+from checkers.formatting import seconds
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Passed, Positions
 from checkers.requests import named
 from checkers.result import Result, partly_checked
 from checkers.stepwise import Stepwise, integer, names
+from splitbrain_io.english import listing
 
 ENTRIES_MAX = 3
 """how many entries an anomaly names"""

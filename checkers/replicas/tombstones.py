@@ -19,11 +19,12 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Evidence
-from checkers.formatting import listing, plural, seconds
+from checkers.formatting import seconds
 from checkers.liveness.quorums import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked
 from checkers.stepwise import SECOND, FaultAware, names
+from splitbrain_io.english import count, listing
 
 SETTLE_S = 10.0
 SHOWN_MAX = 5
@@ -143,7 +144,7 @@ class Tombstones(FaultAware):
             return None
         text = (
             f"at the end of the run ({seconds(end)}), {node} still kept tombstones for "
-            f"{plural(len(kept), 'remove')} ({listing([name for _, name in kept], 4)}), although there had "
+            f"{count(len(kept), 'remove')} ({listing([name for _, name in kept], 4)}), although there had "
             f"been no updates or faults since {seconds(calm)}"
         )
         events = sorted(event for event, _ in kept[:SHOWN_MAX])

@@ -22,13 +22,14 @@ from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, EXECUTION, Fault
-from checkers.formatting import listing, seconds
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.liveness.quorums import ENDS, allowance_ns
 from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, integer, number
+from splitbrain_io.english import listing
 
 CRASHES = frozenset({"kill", "power-loss", "upgrade"})
 """fault types whose whole effect shows in the trace, as the end of a process"""

@@ -12,9 +12,9 @@ from typing import Any, Literal
 
 import msgspec
 
-from checkers.formatting import plural
 from checkers.result import Anomaly, Result
 from checkers.runs.assertions import Failure, failed
+from splitbrain_io.english import count
 
 NAME = "antithesis"
 FOLDER = "assertions"
@@ -69,7 +69,7 @@ def check_run(run: Path) -> list[Result]:
     if anomalies:
         result.verdict, result.anomalies = "invalid", list(anomalies.values())[:KEPT_MAX]
     elif problems:  # a line that cannot be read may have been a failure
-        more = f" (and {plural(len(problems) - 1, 'more line')})" if len(problems) > 1 else ""
+        more = f" (and {count(len(problems) - 1, 'more line')})" if len(problems) > 1 else ""
         result.verdict, result.why = "unknown", problems[0] + more
     else:
         result.why = never_held(held)

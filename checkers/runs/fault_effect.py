@@ -22,9 +22,10 @@ from typing import Any
 
 from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option, Topic
 from checkers.faults import Fault, faults
-from checkers.formatting import listing, plural, seconds
+from checkers.formatting import seconds
 from checkers.record import Record
 from checkers.result import Anomaly, Result, Verdict
+from splitbrain_io.english import count, listing
 
 EFFECTIVE, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"
@@ -148,7 +149,7 @@ class FaultEffect:
             reasons = []
         if skipped := [fault for fault in found if fault.skipped]:
             reasons = [
-                f"skipped {len(skipped)} of {plural(len(found), 'planned fault')}, because {skipped[0].skipped}"
+                f"skipped {len(skipped)} of {count(len(found), 'planned fault')}, because {skipped[0].skipped}"
             ]
         if not reasons and (warning := _unrestored_size(found)):
             return Result("valid", self.name, missed, warning, coverage, reason=UNRESTORED)
@@ -211,7 +212,7 @@ def _complaints(
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] - (expected if row[EFFECTIVE] else 0) > row[EFFECTIVE]:
         return [
-            f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{idle and f': {idle}'}{remedy}"
+            f"{row[MISSED]} of {count(applied, f'{family} fault')} had no effect{idle and f': {idle}'}{remedy}"
         ]
     return []
 
@@ -221,9 +222,9 @@ def _format_evidence(name: str, evidence: Any) -> str:
     if not isinstance(evidence, dict):
         return f"{name}: {evidence}"
     if all(not isinstance(v, dict) for v in evidence.values()):
-        if counts := [f"{link} {count}" for link, count in evidence.items() if count]:
+        if counts := [f"{link} {times}" for link, times in evidence.items() if times]:
             return f"{name}: {listing(counts)}"
-        return f"{name}: 0 on each of {plural(len(evidence), 'link')}" if evidence else f"{name}: nothing"
+        return f"{name}: 0 on each of {count(len(evidence), 'link')}" if evidence else f"{name}: nothing"
     rows = [
         f"{node}: {', '.join(f'{k} {v}' for k, v in state.items())}"
         for node, state in evidence.items()

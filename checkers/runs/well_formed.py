@@ -11,10 +11,10 @@ from typing import Any
 
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.faults import KEPT, PHASE
-from checkers.formatting import plural
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
+from splitbrain_io.english import count
 
 KEPT_MAX = 20
 
@@ -44,7 +44,7 @@ class WellFormed:
         found = list(_violations(record.history, whole=bool(record.options.get("whole", False))))
         coverage = {"ops": len(record.history), "violations": len(found)}
         if found:
-            rest = f" ({plural(len(found), 'violation')} in total)" if len(found) > 1 else ""
+            rest = f" ({count(len(found), 'violation')} in total)" if len(found) > 1 else ""
             why = f"the history is malformed: {found[0].explanation}{rest}"
             return Result("unknown", self.name, found[:KEPT_MAX], why, coverage)
         if not record.history:

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 from checkers import exemptions, labels, scope
-from checkers.formatting import listing
 from checkers.result import Result, Verdict
 from splitbrain_io.console import say
+from splitbrain_io.english import listing
 lazy from harness.diagnosis.severity import signatures
 
 EXPLANATIONS_MAX = 5
-SIGNS_MAX = 3
+SIGNS_MAX = 4
 
 
 STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}

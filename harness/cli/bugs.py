@@ -18,12 +18,12 @@ from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.checker_choice import checkers_of
 from harness.checking.histories import load as load_history
-from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.cli.run import check_plan
 from harness.errors import OK, UsageError, nearest
 from nodes.description import System
 from nodes.systems import SYSTEMS
+from splitbrain_io.columns import columns
 from splitbrain_io.english import count
 from workloads import registry as workloads
 

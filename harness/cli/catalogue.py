@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from itertools import takewhile
 from pathlib import Path
 from typing import Annotated
@@ -15,6 +15,7 @@ from checkers.txn.isolation import FORBIDDEN
 from harness.cli.common import say
 from harness.errors import FAILED, UsageError, as_usage_error, nearest, refused_file
 from harness.storage.store import write_atomic
+from splitbrain_io.columns import columns
 lazy from checkers import registry as checkers
 lazy from checkers.selftest import run as run_selftest
 lazy from harness.campaigns.defining.campaign import ready
@@ -154,12 +155,6 @@ def _explain(what: str, name: str | None, into: Path | None, *, markdown: bool, 
     except ValueError as e:
         raise UsageError(f"{into}: {e}") from e
     return 0
-
-
-def columns(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Format rows as lines, each column as wide as its widest cell."""
-    widths = [max(len(row[i]) for row in rows if i < len(row)) for i in range(max(map(len, rows), default=0))]
-    return ["  ".join(c.ljust(w) for c, w in zip(row, widths, strict=False)).rstrip() for row in rows]
 
 
 def _selftest(what: str) -> int:

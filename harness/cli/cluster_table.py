@@ -10,8 +10,8 @@ lazy from rich.console import Group
 lazy from rich.table import Table
 lazy from rich.text import Text
 
-from harness.cli.catalogue import columns
 from harness.cli.common import console, say
+from splitbrain_io.columns import columns
 from splitbrain_io.printable import printable
 lazy from harness.live.playground.messages import Node
 

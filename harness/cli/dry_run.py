@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 
 from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.runner import BASELINE
-from harness.cli.catalogue import columns
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
+from splitbrain_io.columns import columns
 from splitbrain_io.english import count
 
 HEAD = ("run", "group", "system", "workload", "nodes", "env", "seconds", "seed", "expect", "faults")

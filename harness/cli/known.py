@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
-from harness.cli.catalogue import columns
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
+from splitbrain_io.columns import columns
 lazy from harness.campaigns.failures.known_failures import drop as forget
 lazy from harness.campaigns.failures.known_failures import failures
 

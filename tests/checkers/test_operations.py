@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from checkers.faults import faults, phase_position
-from checkers.formatting import identity, listing, plural, seconds
+from checkers.formatting import identity, seconds
 from checkers.history import MalformedHistoryError
 from checkers.operations import operations
+from splitbrain_io.english import count, listing
 from tests.checkers.histories import History
 
 
@@ -69,8 +70,8 @@ def test_words() -> None:
         "-0.001500 s",
         "0.000000 s",
     ]
-    assert (plural(1, "fault"), plural(2, "fault")) == ("1 fault", "2 faults")
-    assert (listing([1, 2, 3], 2), listing([1, 2], 2)) == ("1, 2 and 1 more", "1, 2")
+    assert (count(1, "fault"), count(2, "fault")) == ("1 fault", "2 faults")
+    assert (listing([1, 2, 3, 4], 3), listing([1, 2, 3], 3)) == ("1, 2 and 2 more", "1, 2 and 3")
     values = [1, 1.0, True, "1", [1], {"a": 1}, None]
     assert len({identity(v) for v in values}) == len(values)
     assert identity({"a": 1, "b": 2}) == identity({"b": 2, "a": 1})

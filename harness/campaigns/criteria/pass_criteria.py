@@ -12,7 +12,6 @@ from typing import Annotated
 
 import msgspec
 
-from checkers.formatting import plural
 from harness.campaigns.criteria.conclusion import MET, NOT_MET, Conclusion, conclude
 from harness.campaigns.criteria.expected_bugs import describe, expected_failure_results
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns
@@ -20,6 +19,7 @@ from harness.campaigns.results.journal_entry import Entry, Figures, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
 from harness.limitations import Effect, Kind, Limitation, having
+from splitbrain_io import english
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
@@ -181,14 +181,16 @@ def _check_execution(entries: Sequence[Entry], missing: int, checklist: _Checkli
     """Check that every run was executed, could start, and met no internal error."""
     internal_errors = sum(entry.failed for entry in entries)
     if internal_errors:
-        text = f"{plural(internal_errors, 'run')} failed because of a bug in splitbrain"
+        text = f"{english.count(internal_errors, 'run')} failed because of a bug in splitbrain"
         checklist.add("sound harness", text, met=False, code=FAILED)
     not_started = sum(entry.refused for entry in entries)
     if not_started:
-        text = f"{plural(not_started, 'run')} could not start or finish"
+        text = f"{english.count(not_started, 'run')} could not start or finish"
         checklist.add("all runs could start", text, met=False, code=USAGE)
     if missing:
-        checklist.add("all runs made", f"{plural(missing, 'run')} not executed", met=False, code=FAILED)
+        checklist.add(
+            "all runs made", f"{english.count(missing, 'run')} not executed", met=False, code=FAILED
+        )
 
 
 def _check_baseline(baseline: Sequence[Entry], checklist: _Checklist) -> None:

@@ -170,7 +170,7 @@ def test_too_late_is_told_with_the_elements() -> None:
     h = added()
     read(h, "n1", [], 2000)
     (anomaly,) = closed(h).judge(Convergence(), max_convergence_s=1).anomalies
-    assert mentions(anomaly.explanation, "n1", "1, 2", "2.000000 s", "0.001000 s", "1.000000 s")
+    assert mentions(anomaly.explanation, "n1", "1 and 2", "2.000000 s", "0.001000 s", "1.000000 s")
     assert anomaly.data == {"node": "n1", "missing": 2}
 
 
