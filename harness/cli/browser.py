@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import webbrowser
 from pathlib import Path
 from typing import Annotated
+lazy import webbrowser
 
 import typer
 

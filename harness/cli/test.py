@@ -10,7 +10,6 @@ from typing import Annotated, Any
 import msgspec
 import typer
 
-from harness.campaigns.calibration.single_run import plan_of
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.common import (
     DEFAULT_STORE,
@@ -20,28 +19,28 @@ from harness.cli.common import (
     detail,
     open_store,
     say,
-    status_line,
 )
-from harness.cli.latest import file_or_latest
 from harness.cli.run_flags import stated_fields, with_flags
-from harness.cli.run_output import command_for, say_report, say_run
 from harness.errors import VERDICT_CODES, UsageError, one_line
-from harness.live import slow_starts
-from harness.planning.fields import Fields, resolve, split_names
 from harness.planning.flags import FLAGS, parse_pairs
-from harness.planning.options import warn_of_unused
 from harness.planning.spec import SECOND, RunSpec
-from harness.planning.timeouts import quiet_s
-from harness.report import run_report
-from harness.running.run import execute
-from harness.shrinking import experiments
-from harness.shrinking.inspection import record_steps, steps_max
-from harness.storage import node_data
 from harness.storage.store import slug
-from harness.systems.compose import jobs
-from harness.user_input import in_words, read_text
-from nemeses.schedule import parse_yaml
-from splitbrain_io.progress import say_progress
+lazy from harness.campaigns.calibration.single_run import plan_of
+lazy from harness.cli.latest import file_or_latest
+lazy from harness.cli.run_output import command_for, say_report, say_run
+lazy from harness.live import slow_starts
+lazy from harness.planning.fields import Fields, resolve, split_names
+lazy from harness.planning.options import warn_of_unused
+lazy from harness.planning.timeouts import quiet_s
+lazy from harness.report import run_report
+lazy from harness.running import run as running
+lazy from harness.shrinking import experiments
+lazy from harness.shrinking.inspection import record_steps, steps_max
+lazy from harness.storage import node_data
+lazy from harness.systems.compose import jobs
+lazy from harness.user_input import in_words, read_text
+lazy from nemeses.schedule import parse_yaml
+lazy from splitbrain_io.progress import say_progress, status_line
 
 
 def register(app: typer.Typer) -> None:
@@ -133,7 +132,7 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
         node_data.trimming_afterwards(opened_store, directory),
         progress_reporter(spec, quiet_s(planned)) as progress,
     ):
-        outcome = execute(planned, directory, report=False, on_progress=progress)
+        outcome = running.execute(planned, directory, report=False, on_progress=progress)
         if outcome.verdict == "invalid":
             # For the report, store which fault types the failure needs, and the steps that led to it.
             experiments.experiment(directory)

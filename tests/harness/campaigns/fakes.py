@@ -11,7 +11,6 @@ from typing import Any, Self
 import msgspec
 import pytest
 
-import harness.cli.test  # or it could keep the fake `execute` for good
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
 from harness.campaigns.executing.jobs import Batch, Job, attempt

@@ -364,7 +364,6 @@ def test_a_node_that_fails_to_restart_does_not_slow_the_campaign(
         raise StartError("node n0: cannot mount its data directory")
 
     side_by_side(monkeypatch)
-    monkeypatch.setattr("harness.cli.test.execute", execute)  # first, or its import would keep the patch
     monkeypatch.setattr("harness.running.run.execute", execute)
     code, out, _ = run(call, CAMPAIGN + "clusters: 4\n")
     assert code == 254

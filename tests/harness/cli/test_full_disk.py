@@ -20,7 +20,7 @@ def test_a_full_disk_gets_one_line(call, monkeypatch, error):
     def fail(_):
         raise error
 
-    monkeypatch.setattr(cli, "_invoke", fail)
+    monkeypatch.setattr(cli, "invoke", fail)
     called = call("test")
     [line] = called.err.splitlines()
     assert called.code == 254
