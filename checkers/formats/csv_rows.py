@@ -46,6 +46,11 @@ _WHOLE = re.compile(r"(-?\d+)\.0+")
 """An integer with a decimal point. pandas writes integers this way in a column that has empty cells."""
 _GROUPED = re.compile(r"-?[1-9]\d{0,2}(\.\d{3})+")
 """numbers such as ``1.000``; rejected, because this can mean a thousand or one"""
+_LOCAL = re.compile(
+    r"-?([0-9]+,[0-9]+|[1-9][0-9]{0,2}([,.\xa0\u202f][0-9]{3})+([.,][0-9]+)?|[\uff10-\uff19]+)"
+)
+"""A number as a locale shows it, such as ``1,200`` or ``2,5``. As text it would differ from that number in a list."""
+_VALUES = ("value", "output", "expected", "argument")
 _VERBATIM = {
     **dict.fromkeys(("key", "key-part", "id"), re.compile(r"-?\d+\.(?!0$)\d+|0\d+\.0")),
     **dict.fromkeys(("time", "call"), re.compile(rf"{_GROUPED.pattern}|\d\.\d{{1,14}}e\+\d\d")),
@@ -199,7 +204,11 @@ def cell_value(cell: str, role: str | None = None) -> Any:
         raise NotAnOpError(ambiguous(text))
     if whole := _WHOLE.fullmatch(text):
         return int(whole[1])
-    return float(text) if _FLOAT.fullmatch(text) else text
+    if _FLOAT.fullmatch(text):
+        return float(text)
+    if role in _VALUES and _LOCAL.fullmatch(text):
+        raise NotAnOpError(f"{text} is ambiguous; write a number as 1200 or 2.5, and a list as [1, 2]")
+    return text
 
 
 def _structure(text: str) -> Any:
