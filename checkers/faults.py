@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from checkers.history import NEMESIS, Op
-from checkers.runs import earlier
+from checkers.runs.earlier import upgrade_fault
 from splitbrain_io.english import listing
 
 PHASE = "phase"
@@ -60,10 +60,7 @@ class Fault(msgspec.Struct):
     @property
     def took_effect(self) -> bool:
         """Whether the fault had an observable effect on its targets. Histories store this as ``bit``."""
-        evidence = self.evidence
-        if "bit" in evidence:
-            return evidence["bit"] is True
-        return earlier.took_effect(self.family, evidence, self.detail)
+        return self.evidence.get("bit") is True
 
     @property
     def acted(self) -> bool:
@@ -78,8 +75,7 @@ class Fault(msgspec.Struct):
     @property
     def idle(self) -> str:
         """The recorded reason why the fault had no effect, or an empty string."""
-        evidence = self.evidence
-        return str(evidence.get("idle", "")) if "bit" in evidence else earlier.IDLE.get(self.family, "")
+        return str(self.evidence.get("idle", ""))
 
     @property
     def observed(self) -> dict[str, Any]:
@@ -92,26 +88,24 @@ class Fault(msgspec.Struct):
 
     @property
     def targets(self) -> list[str]:
-        return list(self._names("targets") or ())
+        return list(self._names("targets"))
 
     @property
     def takes(self) -> tuple[str, ...]:
         """What the targets lose during the fault, such as ``life`` for a kill or ``messages`` for a partition."""
-        found = self._names("takes")
-        return earlier.takes(self.family) if found is None else found
+        return self._names("takes")
 
     @property
     def needs(self) -> tuple[str, ...]:
         """The capabilities that the target nodes must have for the fault to be observable. For example, a pause needs
         ``life`` (a running process), because pausing a dead node has no effect.
         """
-        found = self._names("needs")
-        return earlier.needs(self.family) if found is None else found
+        return self._names("needs")
 
-    def _names(self, field: str) -> tuple[str, ...] | None:
+    def _names(self, field: str) -> tuple[str, ...]:
         value = self.start.value if self.start is not None else None
         names = value.get(field) if isinstance(value, dict) else None
-        return tuple(str(name) for name in names) if isinstance(names, list | tuple) else None
+        return tuple(str(name) for name in names) if isinstance(names, list | tuple) else ()
 
     @property
     def since(self) -> int:
@@ -154,7 +148,8 @@ class Fault(msgspec.Struct):
 
 def faults(history: Iterable[Op]) -> list[Fault]:
     """Extract the faults from a history, sorted by fault number. Malformed nemesis ops are ignored."""
-    found: dict[int, Fault] = {}
+    families: dict[int, str] = {}
+    ops: dict[int, dict[str, Op]] = {}
     for op in history:
         value = op.value
         if op.process != NEMESIS or op.f == PHASE or not isinstance(value, dict):
@@ -162,8 +157,12 @@ def faults(history: Iterable[Op]) -> list[Fault]:
         number, phase = value.get("fault"), value.get("phase")
         if type(number) is not int or phase not in ("start", "stop", "unfired", KEPT):
             continue
-        setattr(found.setdefault(number, Fault(number, op.f)), phase, op)
-    return [found[number] for number in sorted(found)]
+        families.setdefault(number, op.f)
+        ops.setdefault(number, {})[phase] = op
+    return [
+        Fault(number, family, **upgrade_fault(family, ops[number]))
+        for number, family in sorted(families.items())
+    ]
 
 
 def away(found: Iterable[Fault]) -> frozenset[str]:

@@ -44,7 +44,7 @@ from checkers.coordination.locks import TWO_HOLDERS
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, duration, listed, new_tasks
 from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
-from checkers.faults import CLOCK, FINAL, PHASE, Fault
+from checkers.faults import CLOCK, FINAL, PHASE, faults
 from checkers.formatting import canonical, identity, seconds, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
@@ -139,14 +139,13 @@ class _FaultFreeClock:
         self._undisturbed_from = 0
 
     def observe(self, op: Op) -> None:
-        value = op.value
-        if not isinstance(value, dict) or type(value.get("fault")) is not int:
+        if not (found := faults([op])):
             return
-        fault = Fault(value["fault"], op.f, op)
-        if value.get("phase") == "start":
+        fault = found[0]
+        if fault.start is not None:
             self._sum = self.at(fault.since)
             self._faults[fault.number] = CLOCK in fault.takes
-        elif value.get("phase") == "stop" and fault.number in self._faults:
+        elif fault.stop is not None and fault.number in self._faults:
             if self._faults.pop(fault.number):
                 self._undisturbed_from = op.time
             self._from = op.time + self._settle

@@ -9,8 +9,12 @@ types that existed then, so old records keep their verdicts. Do not add new type
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
+
+from msgspec.structs import replace
+
+from checkers.history import Op
 
 State = dict[str, Any]
 """what was observed on one node, or what was requested"""
@@ -142,12 +146,29 @@ def took_effect(family: str, evidence: State, detail: State) -> bool:
     return judge is not None and judge(evidence, detail)
 
 
-def takes(family: str) -> tuple[str, ...]:
-    return (TAKES[family],) if family in TAKES else ()
+def upgrade_fault(family: str, ops: Mapping[str, Op]) -> dict[str, Op]:
+    """Return a fault's ops, by phase, with the fields that old records lack."""
+    upgraded = dict(ops)
+    if family not in EVIDENCE:
+        return upgraded
+    detail = {}
+    if (start := ops.get("start")) is not None:
+        detail = _mapping(start.value.get("detail"))
+        usual = {"takes": [TAKES[family]], "needs": list(NEEDS[family])}
+        if missing := {
+            name: usual[name] for name in usual if not isinstance(start.value.get(name), list | tuple)
+        }:
+            upgraded["start"] = replace(start, value={**start.value, **missing})
+    for phase, op in ops.items():
+        evidence = _mapping(op.value.get("evidence"))
+        if phase != "start" and evidence and "bit" not in evidence:
+            summary = {"bit": took_effect(family, evidence, detail), "idle": IDLE.get(family, "")}
+            upgraded[phase] = replace(op, value={**op.value, "evidence": evidence | summary})
+    return upgraded
 
 
-def needs(family: str) -> tuple[str, ...]:
-    return NEEDS.get(family, ())
+def _mapping(value: Any) -> State:
+    return value if isinstance(value, dict) else {}
 
 
 READINESS = frozenset({"receiving", "snapshot"})

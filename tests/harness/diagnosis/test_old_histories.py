@@ -66,10 +66,11 @@ def test_its_faults_are_told_as_they_were() -> None:
 
 @pytest.mark.parametrize("family", sorted(earlier.EVIDENCE))
 def test_its_families_still_take_and_need_what_they_did(family: str) -> None:
-    assert FAMILIES[family].takes == earlier.takes(family)
-    assert sorted(FAMILIES[family].needs) == sorted(earlier.needs(family))
+    assert FAMILIES[family].takes == (earlier.TAKES[family],)
+    assert sorted(FAMILIES[family].needs) == sorted(earlier.NEEDS[family])
 
 
-def test_its_evidence_says_nothing_of_what_bit() -> None:
+def test_its_faults_get_the_fields_that_it_lacks() -> None:
+    assert '"bit"' not in (STORED / "history.jsonl").read_text()
     for fault in faults(read_history(STORED / "history.jsonl")):
-        assert "bit" not in fault.evidence
+        assert "bit" in fault.evidence
