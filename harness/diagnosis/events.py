@@ -14,7 +14,7 @@ from checkers.record import TraceEvent
 from harness.diagnosis import lost_files, prose, references
 from harness.diagnosis.damage import READS, is_ok
 from harness.diagnosis.event_descriptions import trace_words
-from harness.diagnosis.faults import STEPPED, Fault, disturbances
+from harness.diagnosis.faults import STEPPED, Fault, disturbances, forced_words
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.nearby_faults import FOREVER
 from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
@@ -169,6 +169,8 @@ def of_fault(fault: Fault, found: Findings) -> Event:
         f"request:{RETRY}",
     ):  # the clause says what kind of fault it was
         parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
+    if fault.forced:
+        parts.append(forced_words(fault.forced))
     if fault.lost_writes:
         files = lost_files.named(fault.losses)
         to = f" to {files}" if files else ""

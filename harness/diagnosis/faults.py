@@ -29,8 +29,9 @@ from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
 from nemeses.steps import ROUNDS, Step, recorded_steps
-from nemeses.types import disk, maintenance, start_order, upgrade
+from nemeses.types import disk, maintenance, upgrade
 from nemeses.types.request import FOLLOW_UPS, RETRY
+from nemeses.types.restart import GRACEFUL
 from nemeses.types.step import SHUTDOWN
 from nodes.wal_files import marker
 
@@ -80,6 +81,8 @@ class Fault(msgspec.Struct):
     """The events that say which files those bytes belonged to."""
     crashed: list[str] = []
     """The targets that went down."""
+    forced: list[str] = []
+    """The targets that were asked to shut down, and were killed when their grace period had passed."""
     sides: tuple[frozenset[str], frozenset[str]] | None = None
     """The two groups between which a partition cut links."""
     struck: tuple[str, str] | None = None
@@ -169,15 +172,20 @@ def disturbances(faults: Sequence[Fault]) -> list[Fault]:
     ]
 
 
-def faults(case: Case, crashes: Sequence[TraceEvent] = (), losses: Sequence[TraceEvent] = ()) -> list[Fault]:
+def faults(
+    case: Case,
+    crashes: Sequence[TraceEvent] = (),
+    losses: Sequence[TraceEvent] = (),
+    exits: Sequence[int] = (),
+) -> list[Fault]:
     """Return the run's faults, sorted by number. ``crashes`` and pauses in the trace date them best.
 
-    ``losses`` are the trace's ``unsynced`` events.
+    ``losses`` are the trace's ``unsynced`` events, and ``exits`` the times at which nodes ended by themselves.
     """
     measured = _availability_by_fault(case.results)
     recorded = checkers.faults.faults(of_nemesis(case.history))
     found = [
-        _fault(fault, outcome, measured.get(fault.number, {}), case, crashes)
+        _fault(fault, outcome, measured.get(fault.number, {}), case, crashes, exits)
         for fault, outcome in zip(recorded, checkers.runs.fault_effect.outcomes(recorded), strict=True)
     ]
     for one in found:
@@ -199,6 +207,7 @@ _FORMAT_ERRORS = (AttributeError, LookupError, TypeError, ValueError)
 """Exceptions that formatting a fault may raise if another tool or version recorded it."""
 BY_PACKETS = ("packet filter", "netem")
 """Fault injection mechanisms whose statistics count packets rather than messages."""
+SIGKILL = 9
 
 
 def _fault(
@@ -207,6 +216,7 @@ def _fault(
     measured: dict[str, Any],
     case: Case,
     crashes: Sequence[TraceEvent],
+    exits: Sequence[int],
 ) -> Fault:
     wording = family_words(fault.family)
     evidence = fault.evidence
@@ -230,16 +240,13 @@ def _fault(
     # Splitbrain's log updates a marker after each sync. To lose only that update is to lose no write.
     harmless = (0, len(marker(0))) if case.has_own_log else (0,)
     effects = mapping(evidence.get("nodes"))
-    start = fault.since if fault.start else None
-    if fault.start and {LIFE, EXECUTION} & set(fault.takes) and not _is_graceful(fault, case):
-        during = (e for e in crashes if e.node in fault.targets and fault.since <= e.time <= fault.start.time)
-        latest = {e.node: e.time for e in during if (e.kind == "paused") != (LIFE in fault.takes)}
-        start = min(latest.values(), default=start)
+    if forced := _forced(fault, case, crashes):
+        seen += f"; {forced_words(forced)}"
     found = Fault(
         number=fault.number,
         family=fault.family,
         targets=fault.targets,
-        start=start,
+        start=_start(fault, case, crashes, exits),
         stop=fault.stop.time if fault.stop else None,
         detail=_shown_detail(detail),
         bite=bite,
@@ -260,6 +267,7 @@ def _fault(
             and lost not in harmless
         },
         crashed=[n for n in fault.targets if LIFE in fault.takes or died(mapping(effects.get(n)))],
+        forced=forced,
         sides=fault.sides,
         is_idle=evidence.get("bit") is False and not fault.acted,
         why_not_felt=fault.idle if outcome == checkers.runs.fault_effect.MISSED else "",
@@ -281,6 +289,36 @@ def _fault(
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
+
+
+def _start(
+    fault: checkers.faults.Fault, case: Case, crashes: Sequence[TraceEvent], exits: Sequence[int]
+) -> int | None:
+    """Return when a fault began to act: when its first target was seen to die or to pause, if it does that at once.
+
+    A real node's death is seen late, and can bring down another node before that. The injection's start then counts.
+    """
+    if fault.start is None:
+        return None
+    if not {LIFE, EXECUTION} & set(fault.takes) or _is_graceful(fault, case):
+        return fault.since
+    during = (e for e in crashes if e.node in fault.targets and fault.since <= e.time <= fault.start.time)
+    latest = {e.node: e.time for e in during if (e.kind == "paused") != (LIFE in fault.takes)}
+    seen = min(latest.values(), default=fault.since)
+    return fault.since if case.is_real and any(fault.since <= time <= seen for time in exits) else seen
+
+
+def _forced(fault: checkers.faults.Fault, case: Case, crashes: Sequence[TraceEvent]) -> list[str]:
+    """Return the targets of a graceful stop that ended by SIGKILL."""
+    if fault.start is None or not (case.is_real and _is_graceful(fault, case)):
+        return []
+    during = (e for e in crashes if fault.since <= e.time <= fault.start.time)
+    killed = {e.node for e in during if e.data.get("exit_status") == -SIGKILL}
+    return [node for node in fault.targets if node in killed]
+
+
+def forced_words(nodes: list[str]) -> str:
+    return f"{prose.listing(nodes)} did not shut down within the grace period, and got SIGKILL"
 
 
 def _disk_healed(fault: checkers.faults.Fault) -> int | None:
@@ -308,7 +346,7 @@ def _is_graceful(fault: checkers.faults.Fault, case: Case) -> bool:
     """Return whether the targets were asked to shut down. They may then reject requests long before they exit."""
     if fault.family == upgrade.NAME:
         return not case.has_own_log
-    return fault.family in ("restart", start_order.NAME) or fault.detail.get("shape") == SHUTDOWN
+    return fault.family in GRACEFUL or fault.detail.get("shape") == SHUTDOWN
 
 
 def _planned(fault: checkers.faults.Fault, case: Case) -> dict[str, Any]:

@@ -52,7 +52,10 @@ def findings(case: Case, notes: list[str]) -> Findings:
     kinds = roles_.KINDS | {lost_files.KIND}
     events = [] if case.trace is None else list(run_reader.trace(case.trace, kinds, trace_indexes, notes))
     crashes = [event for event in events if event.kind in ("killed", "power_lost", "paused")]
-    faults = faults_.faults(case, crashes, [event for event in events if event.kind == lost_files.KIND])
+    exits = [event.time for event in events if event.kind == "panic"]
+    faults = faults_.faults(
+        case, crashes, [event for event in events if event.kind == lost_files.KIND], exits
+    )
     responses = [event for fault in faults for event in end_at_recovery(fault, case, events)]
     events = roles_.with_restarts(events, faults, case.trace)
     lives = list(merge(events, sorted(responses, key=attrgetter("time")), key=attrgetter("time")))

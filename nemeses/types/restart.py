@@ -8,6 +8,9 @@ from nemeses.phrases import Phrase
 from nemeses.port import ProcessPort
 from splitbrain_io.english import listing, were
 
+GRACEFUL = ("restart", "recreate", "start-order")
+"""the fault types that begin by waiting for their targets to shut down"""
+
 FAMILY = Family(
     "restart",
     "nodes are stopped gracefully and started again",
