@@ -45,7 +45,6 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import CLIENT, METRICS, TcpChannel
 from harness.live.members.member import Member, node_folder
 from harness.live.members.program import Build, ProtocolProgram, secret_of, tcp_arguments
-from harness.live.privileges import is_privileged
 from harness.live.remote.container import namespaces
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import RemoteError
@@ -80,8 +79,9 @@ def check(subject: Subject) -> None:
         hosts.check(spec)
 
 
-def _way(spec: RunSpec) -> str:
-    return LINKS.of(spec) or ("inside" if is_privileged() else "gateway")
+def _way(spec: RunSpec, host: Engine, network: RunNetwork, image: str) -> str:
+    """Choose where link faults are injected. This call blocks."""
+    return LINKS.of(spec) or ("inside" if gateway.can_enter(host, network, image) else "gateway")
 
 
 class Containers:
@@ -109,10 +109,10 @@ class Containers:
         self._remotes: dict[str, LocalRemote] = {}
         self._exits = Exits(host.client, asyncio.get_running_loop())
 
-    async def open(self) -> None:
+    async def open(self, way: str) -> None:
         """Create the signing keys, and prepare the link faults that the run may have."""
         signing_keys.generate(self._subject, self._folder)
-        if _way(self._spec) == "gateway":
+        if way == "gateway":
             self.proxies = LinkProxies(self._names, self._streams, *gateway.addresses(self._network.gateway))
             await self.proxies.open()
             self.means = {"partition": "proxies", "link": "proxies"}
@@ -255,7 +255,8 @@ async def _local(subject: Subject, folder: Path, hear: Hear, leaving: AsyncExitS
     with engine.reported():
         image = await asyncio.to_thread(ensure, host.client, base_of(spec))
         network = await asyncio.to_thread(RunNetwork, host.client, subject, folder)
-        if _way(spec) == "gateway" and not await asyncio.to_thread(gateway.is_open, host, network, image):
+        way = await asyncio.to_thread(_way, spec, host, network, image)
+        if way == "gateway" and not await asyncio.to_thread(gateway.is_open, host, network, image):
             if spec.options.get("links") or spec.options.get("link_faults") == "netem":
                 raise UsageError(
                     "docker: containers cannot connect to this machine, as with a rootless engine or a firewall; "
@@ -264,7 +265,7 @@ async def _local(subject: Subject, folder: Path, hear: Hear, leaving: AsyncExitS
             return None
         place = Containers(subject, folder, host, image, network)
         leaving.push_async_callback(asyncio.to_thread, place.close)
-        await place.open()
+        await place.open(way)
     members = [place.member(name) for name in spec.node_names()]
     cluster = LiveCluster(
         subject, PROTOCOL_REMOTE.prepared(subject), members, hear, place.proxies, place.firewall, place.netem

@@ -1,4 +1,4 @@
-"""Whether and where containers can connect to this machine, on which their link proxies run."""
+"""Whether containers need link proxies on this machine, and whether and where they can connect to them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from contextlib import suppress
 from functools import partial
 
 from harness.live.containers.engine import HERE, Engine, remove
-from harness.live.containers.network import RunNetwork
+from harness.live.containers.network import SLEEP, RunNetwork
+from harness.live.leftovers import namespace
+from harness.live.privileges import is_privileged
+from harness.live.remote.container import is_local
 
 NAME = "host.docker.internal"
 HOSTS = {NAME: "host-gateway"}
@@ -16,6 +19,30 @@ CONNECT_S = 2
 _CONNECT = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), int(sys.argv[3]))"
 _open: dict[str | None, bool] = {}
 """an engine's URL -> what ``is_open`` has found"""
+_visible: dict[str | None, bool] = {}
+"""an engine's URL -> whether this process sees the processes of its containers"""
+
+
+def can_enter(host: Engine, network: RunNetwork, image: str) -> bool:
+    """Return whether this process can enter the networks of containers. Blocks, and tries once for each engine.
+
+    From a PID namespace of its own, as in a CI job's container, it can only if the engine runs in there too.
+    """
+    if not is_privileged():
+        return False
+    if host.url not in _visible:
+        _visible[host.url] = not namespace() or _is_visible(network, image)
+    return _visible[host.url]
+
+
+def _is_visible(network: RunNetwork, image: str) -> bool:
+    box = network.create(next(iter(network.addresses)), image, entrypoint=SLEEP)
+    try:
+        box.start()
+        box.reload()
+        return is_local(box)
+    finally:
+        remove(partial(box.remove, force=True))
 
 
 def addresses(gateway: str) -> tuple[str, str]:

@@ -107,7 +107,7 @@ def test_the_way_back_is_tried_once_for_each_engine(monkeypatch, host, arrives):
 @pytest.mark.needs("docker")
 def test_nodes_that_cannot_connect_back_use_relays(tmp_path, monkeypatch, client):
     del client
-    monkeypatch.setattr(environment, "_way", lambda _: "gateway")
+    monkeypatch.setattr(environment, "_way", lambda *_: "gateway")
     monkeypatch.setattr(gateway, "_open", {})
     monkeypatch.setattr(gateway, "addresses", lambda _: ("127.0.0.1", gateway.NAME))
     flags = {"env": "docker", "nodes": 3, "nemesis": ["partition"], "time_limit": 4, "interval": 2, "seed": 1}
@@ -115,3 +115,14 @@ def test_nodes_that_cannot_connect_back_use_relays(tmp_path, monkeypatch, client
     assert outcome.verdict == "valid"
     with pytest.raises(UsageError, match=r"rootless.*`links`"):
         run(None, RunSpec(env="docker", nodes=3, options={"links": "gateway"}), tmp_path / "asked")
+
+
+@pytest.mark.parametrize(
+    ("namespace", "is_visible", "way"), [("", None, "inside"), ("7", True, "inside"), ("7", False, "gateway")]
+)
+def test_root_uses_the_gateway_if_it_cannot_see_the_containers(monkeypatch, namespace, is_visible, way):
+    monkeypatch.setattr(gateway, "_visible", {})
+    monkeypatch.setattr(gateway, "is_privileged", lambda: True)
+    monkeypatch.setattr(gateway, "namespace", lambda: namespace)
+    monkeypatch.setattr(gateway, "is_local", lambda _: is_visible)
+    assert environment._way(RunSpec(env="docker"), Mock(), Mock(addresses={"n0": ""}), "image") == way
