@@ -35,10 +35,20 @@ class Services(Protocol):
         """Return how many packets have left the node's network so far."""
         ...
 
+    def lost(self) -> Sequence[str]:
+        """Return the services that have exited by themselves, and that no restart policy brings back."""
+        ...
+
 
 def services_of(port: BasePort) -> Services | None:
     """Return the observations of the cluster's services; None if its nodes are not services."""
     return cast("Services | None", getattr(port, "services", None))
+
+
+def lost(port: Any) -> Sequence[str]:
+    """Return the services that stay down. They make the run invalid, so it need not wait for a recovery."""
+    services = services_of(port)
+    return () if services is None else services.lost()
 
 
 async def dependencies(fault: Fault, port: BasePort, nodes: Collection[str]) -> list[str]:

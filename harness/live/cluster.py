@@ -80,7 +80,6 @@ class Containers(Protocol):
     """Replaces the containers of nodes that are down, as ``ContainerPort`` describes."""
 
     async def remove(self, node: str, *, keeps_files: bool) -> None: ...
-    async def recreate(self, node: str) -> None: ...
     def identity(self, node: str) -> tuple[str, str]: ...
 
 
@@ -606,6 +605,7 @@ class LiveCluster(LiveRuntime):
         if member.incarnation:
             await member.runner.damage(Damage(LOST))
             await member.runner.keep()
+            member.runner.discard_volumes()
 
     async def swap(self, come: str | None, go: str | None, deadline_ns: int) -> str:
         """Add a retired node, remove a member, or both. Return why that failed, or "" if it did not."""
@@ -651,9 +651,7 @@ class LiveCluster(LiveRuntime):
             await self.containers.remove(node, keeps_files=keeps_files)
 
     async def recreate(self, node: str) -> None:
-        assert self.containers is not None
         assert self.dependents is not None
-        await self.containers.recreate(node)
         self.dependents.release(node)
 
     def identity(self, node: str) -> tuple[str, str]:

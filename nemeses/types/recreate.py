@@ -23,14 +23,11 @@ class ContainerPort(ProcessPort, Protocol):
     """Replaces the containers of nodes."""
 
     async def remove(self, node: str, *, keeps_files: bool = False) -> None:
-        """Stop the node, and discard its addresses and, unless it ``keeps_files``, its container.
-
-        Its volumes stay. Overlapping calls add up.
-        """
+        """Stop the node, and discard its addresses and, unless it ``keeps_files``, its container. Volumes stay."""
         ...
 
     async def recreate(self, node: str) -> None:
-        """Undo one ``remove``: the node has its names again, at new addresses. It does not start."""
+        """End a ``remove``: the node's next start also brings back the dependents that stopped with it."""
         ...
 
     def identity(self, node: str) -> tuple[str, str]:
@@ -104,9 +101,9 @@ FAMILY = Family(
     uses=(ContainerPort,),
     words=Words(_phrase, _observed, rank=52),
     evidence="a running node got a new container or address",
-    details="The service is stopped gracefully, and its container is removed. Its names do not resolve until the "
-    "fault ends. The new container has the same volumes, including anonymous ones, but none of the old one's other "
-    "files. Nothing answers at the old address again. A service keeps an `ipv4_address`, and an address that it "
-    "shares through `network_mode`. A service whose `depends_on` names it with `restart: true` is stopped first, and "
-    "started after it. So it is in an `upgrade`.",
+    details="The service is stopped gracefully, and its container is removed. The new container has the same "
+    "volumes, including anonymous ones, but none of the old one's other files. It has a new hostname, unless the "
+    "Compose file sets one. Nothing answers at the old address again. A service keeps an `ipv4_address`, and an "
+    "address that it shares through `network_mode`. A service that shares its network, or whose `depends_on` names "
+    "it with `restart: true`, is stopped first, and started after it. So it is in an `upgrade`.",
 )

@@ -17,6 +17,7 @@ from harness.live import settings, slow_starts
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.compose.dependents import Dependents
 from harness.live.compose.deployment import Deployment
+from harness.live.compose.networks import Networks, OwnerDownError
 from harness.live.compose.observations import Observations
 from harness.live.compose.replacement import Replacements
 from harness.live.compose.service import Service
@@ -33,7 +34,6 @@ from harness.live.operators import Operator
 from harness.live.remote.port import RemoteError
 from harness.live.runtime import cancel_all
 from harness.live.third_party.cluster import Backend, adapter_cluster
-from harness.live.third_party.pod import PodPackets, firewall_of
 from harness.live.third_party.program import AdapterProgram
 from harness.planning.subject import Subject
 from harness.systems.compose import advertised, jobs
@@ -53,32 +53,33 @@ WATCH_S = 2.0
 """how often a starting stack is searched for services that keep exiting"""
 
 
-def _services(subject: Subject, stack: Stack) -> dict[str, Service]:
+def _services(subject: Subject, stack: Stack, networks: Networks) -> dict[str, Service]:
     adapter = subject.adapter
     assert isinstance(adapter, ComposeAdapter)
     services = {}
     for node in subject.spec.node_names():
         group = group_of(adapter, node)
         assert group is not None
-        services[node] = Service(stack, node, adapter.awaited_ports(group))
+        services[node] = Service(stack, networks, node, adapter.awaited_ports(group))
     return services
 
 
-def _backend(subject: Subject, stack: Stack, services: dict[str, Service], watch: Watch) -> Backend:
+def _backend(
+    subject: Subject, stack: Stack, networks: Networks, services: dict[str, Service], watch: Watch
+) -> Backend:
     def runner(program: AdapterProgram, clock: FakeClock | None) -> ContainerRunner:
         place = program.place
         return ContainerRunner(place.name, place.folder.parent, program, services[place.name], watch, clock)
 
     nodes = subject.spec.node_names()
-    pods = {node: stack.pods[node] for node in nodes if node in stack.pods}
     return Backend(
         {
             node: next(iter(pod.addresses.values())) if (pod := stack.pod_for(node)) else HERE
             for node in nodes
         },
         runner,
-        firewall_of(pods),
-        PodPackets(pods, subject.streams, settings.latency(subject.spec)),
+        networks.firewall,
+        networks.packets,
         is_ready={node: service.is_ready for node, service in services.items()},
     )
 
@@ -100,12 +101,15 @@ def compose_cluster(
 ) -> LiveCluster:
     """Return a cluster of the stack's services, which have not started yet."""
     stated_s = settings.init_timeout_s(subject.spec) if "init_timeout_s" in subject.spec.options else None
-    services = _services(subject, stack)
-    operator = StackOperator(subject, folder, stack, services, stated_s or START_S)
-    backend = _backend(subject, stack, services, watch)._replace(dial=operator.dial)
+    networks = Networks(stack, subject)
+    services = _services(subject, stack, networks)
+    operator = StackOperator(subject, folder, stack, networks, services, stated_s or START_S)
+    backend = _backend(subject, stack, networks, services, watch)._replace(dial=operator.dial)
     deployment = None
     if stack.versions is not None:
-        deployment = Deployment(subject, stack.versions.upgrade, stack, services, stated_s or START_S)
+        deployment = Deployment(
+            subject, stack.versions.upgrade, stack, networks, services, stated_s or START_S
+        )
     cluster = adapter_cluster(
         subject,
         folder,
@@ -116,11 +120,11 @@ def compose_cluster(
         deployment=deployment,
         timeout_s=stated_s or RECOVER_S,
     )
-    assert backend.firewall is not None
-    assert isinstance(backend.packets, PodPackets)
-    cluster.containers = Replacements(stack, backend.firewall, backend.packets)
+    assert cluster.cables is not None
+    networks.cables = cluster.cables
+    cluster.containers = Replacements(stack, networks)
     cluster.dependents = Dependents(stack, cluster)
-    cluster.services = Observations(stack)
+    cluster.services = Observations(stack, operator.lost)
     return cluster
 
 
@@ -128,13 +132,24 @@ class StackOperator(Operator):
     """Has Compose start the services within ``start_s``, applies restart policies, and checks health."""
 
     def __init__(
-        self, subject: Subject, folder: Path, stack: Stack, services: Mapping[str, Service], start_s: float
+        self,
+        subject: Subject,
+        folder: Path,
+        stack: Stack,
+        networks: Networks,
+        services: Mapping[str, Service],
+        start_s: float,
     ) -> None:
         assert isinstance(subject.adapter, ComposeAdapter)
+        self.lost: set[str] = set()
+        """the nodes that have exited, are no jobs, and that no restart policy brings back"""
         self._adapter = subject.adapter
         self._folder = folder.absolute()
         self._stack = stack
+        self._networks = networks
         self._services = services
+        self._awaiting_owner: set[str] = set()
+        """the nodes that start as soon as the owner of their network does"""
         self._start_s = start_s
         self._likely_jobs = jobs.likely_jobs(stack.project)
         self._is_undisturbed = True
@@ -172,6 +187,7 @@ class StackOperator(Operator):
         try:
             await self._start()
             await asyncio.gather(*map(self._await_job, self._present(self._stack.replicas)))
+            await asyncio.gather(*map(self._detach_if_down, self._stack.pods))
         except TimeoutError:
             raise StartError(await self._overdue()) from None
         except TROUBLE as e:
@@ -179,6 +195,27 @@ class StackOperator(Operator):
         for node in self._stack.finished:
             await self.cluster.keep_down(node)
             self.cluster.note(node, "started", {})
+
+    async def _detach_if_down(self, node: str) -> None:
+        """Stop the pod of a job that has finished, or of a service that only a later upgrade adds."""
+        container = self._stack.containers[node]
+        state = (await asyncio.to_thread(container.client.api.inspect_container, container.id))["State"]
+        if not state["Running"]:
+            await self._networks.detach(node)
+
+    async def starting(self, member: Member) -> None:
+        node = member.name
+        self.lost.discard(node)
+        if member.incarnation:  # one that has vanished, or has failed to start, still has its network
+            self._networks.exited(node)
+        try:
+            await self._networks.attach(node)
+        except OwnerDownError:
+            self._awaiting_owner.add(node)
+            raise
+        for sharer in [other for other in self._awaiting_owner if self._stack.owner_of(other) == node]:
+            self._awaiting_owner.remove(sharer)
+            self.cluster.spawn(self.cluster.start(sharer))
 
     async def _start(self) -> None:
         watching = asyncio.ensure_future(self._watch_start())
@@ -280,7 +317,10 @@ class StackOperator(Operator):
             self._stack.finished.add(member.name)
             self.cluster.spawn(self.cluster.keep_down(member.name))
             return None
-        return self._services[member.name].note_crash(member.runner.exit_status)
+        delay_s = self._services[member.name].note_crash(member.runner.exit_status)
+        if delay_s is None and not self.is_job(member):
+            self.lost.add(member.name)
+        return delay_s
 
     def is_job(self, member: Member) -> bool:
         name = self._stack.replicas[member.name].service
@@ -331,7 +371,8 @@ class StackOperator(Operator):
         return self._reached - (checked - driven)
 
     async def close(self) -> None:
-        with suppress(RemoteError):
+        with suppress(UsageError):
+            await self._networks.settled()
             self._traffic = await asyncio.to_thread(self._stack.traffic)
             called = {(CLIENTS, service) for service in self._called()}
             self._traffic["connections"] += sorted(called)

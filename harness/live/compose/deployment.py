@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.errors import one_line
 from harness.live.cluster import DependentNodes
+from harness.live.compose.networks import Networks, OwnerDownError
 from harness.live.compose.service import Service
 from harness.live.compose.stack import Stack
 from harness.live.containers import engine
@@ -35,10 +36,17 @@ class Deployment(Operator):
     """Changes the versions of the ``services``, by node. A job may take ``job_s`` seconds."""
 
     def __init__(
-        self, subject: Subject, upgrade: Upgrade, stack: Stack, services: Mapping[str, Service], job_s: float
+        self,
+        subject: Subject,
+        upgrade: Upgrade,
+        stack: Stack,
+        networks: Networks,
+        services: Mapping[str, Service],
+        job_s: float,
     ) -> None:
         self._upgrade = upgrade
         self._stack = stack
+        self._networks = networks
         self._services = services
         self._job_s = job_s
         self._has_other_faults = bool(set(subject.families or ()) - {NAME})
@@ -54,8 +62,8 @@ class Deployment(Operator):
         """node -> the failure because of which it missed a step"""
         self._first = ""
         """the node with which it began"""
-        self._retired: list[Any] = []
-        """the containers of removed services that it has stopped"""
+        self._retired: list[str] = []
+        """the nodes of removed services that it has stopped"""
         self._migrating = asyncio.Lock()
 
     @property
@@ -126,6 +134,7 @@ class Deployment(Operator):
             return
         version = self._wanted[node]
         if self._service_of(node) not in self._upgrade.added:
+            await self._networks.detach(node)
             with engine.reported():
                 await self._stack.deploy(node, version)
             self._expect_ports(node, before, version)
@@ -185,8 +194,20 @@ class Deployment(Operator):
 
     async def _attempt(self, node: str) -> str:
         """Run a job's container to its end, and return how it failed; "" if it did not. Raises UsageError."""
+        await self._networks.detach(node)
         with engine.reported():
             await self._stack.deploy(node, NEW)
+        try:
+            await self._networks.attach(node)
+        except OwnerDownError as e:
+            return str(e)
+        try:
+            return await self._run_to_end(node)
+        finally:
+            self._networks.exited(node)
+
+    async def _run_to_end(self, node: str) -> str:
+        with engine.reported():
             container = self._stack.containers[node]
             await asyncio.to_thread(container.update, restart_policy={"Name": "no"})
             await asyncio.to_thread(container.start)
@@ -208,13 +229,18 @@ class Deployment(Operator):
             with suppress(*engine.TROUBLE):  # its grace period may outlast the request
                 await asyncio.to_thread(container.reload)
                 if container.attrs["State"]["Running"]:
-                    self._retired.append(container)
+                    self._retired.append(node)
                     await asyncio.to_thread(container.stop)
+                    self._networks.exited(node)
 
     async def _revive(self) -> None:
         while self._retired:
+            node = self._retired.pop(0)
             with engine.reported():
-                await asyncio.to_thread(self._retired.pop().restart)
+                await asyncio.to_thread(self._stack.containers[node].stop)
+                await self._networks.detach(node)
+                await self._networks.attach(node)
+                await asyncio.to_thread(self._stack.containers[node].start)
 
     async def await_recovery(self) -> None:
         """Run the jobs that had to wait for the last step. Record a failed job or a missed step in the trace."""

@@ -15,9 +15,10 @@ from typing import Any, NamedTuple
 from harness.errors import UsageError
 from harness.live.compose.copies import copied, real_source
 from harness.live.compose.images import Images
+from harness.live.compose.service_pod import COPIES
 from harness.live.containers.log_copy import ROTATION
 from harness.live.third_party import agent, sdk_output
-from harness.live.third_party.pod import COPIES, ENTRYPOINT
+from harness.live.third_party.pod import ENTRYPOINT
 from harness.systems.compose import safety
 from harness.systems.compose.project import OF_POD, Project, entries_of, replicas, with_steps
 
@@ -135,7 +136,7 @@ def rewrite(
 
 
 def _join_pods(services: dict[str, Any]) -> None:
-    """Make a service that shares another's network join that one's pod, which outlasts a replaced container."""
+    """Make a service that shares another's network join that one's pod, which the network belongs to."""
     for container in (container for service in services.values() for container in with_steps(service)):
         mode = container.get("network_mode", "")
         while mode.startswith("service:"):
@@ -158,7 +159,7 @@ def _networks(project: Project, run: Private) -> dict[str, Any]:
     networks = {"default": {}, **project.model.get("networks", {})}
     keeps = project.has_fixed_addresses
     return {
-        name: {"labels": dict(run.labels), "enable_ipv6": False}
+        name: {"name": f"{run.name}-{name}", "labels": dict(run.labels), "enable_ipv6": False}
         | ({"ipam": network["ipam"]} if keeps and network and "ipam" in network else {})
         for name, network in networks.items()
     }
@@ -192,9 +193,10 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
     for key in [key for key in sysctls if key.endswith(".disable_ipv6")]:
         del sysctls[key]  # the outbound filter is for IPv4, so the interfaces must stay without IPv6
     networks = {name: at or {} for name, at in (service.pop("networks", None) or {"default": {}}).items()}
-    for at in networks.values():
+    for network, at in networks.items():
         at.pop("ipv6_address", None)
-        at["aliases"] = list(dict.fromkeys(filter(None, [*names, *at.get("aliases", ())])))
+        aliases = list(dict.fromkeys(filter(None, [*names, *at.get("aliases", ())])))
+        at["aliases"] = [*aliases, *(f"{alias}.{_engine_name(project, network)}" for alias in aliases)]
     if not may_leave(project, replica.service):
         pod["dns"] = _name_servers(project, pod.get("dns", ()))
     if run.pod_platform:
@@ -211,6 +213,12 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
         "cap_add": ["NET_ADMIN"],
         "devices": ["/dev/net/tun"] if run.needs_tun else [],
     }
+
+
+def _engine_name(project: Project, network: str) -> str:
+    """Return the name that Compose gives a network outside a run. Names also resolve with it as a suffix."""
+    defined = project.model.get("networks", {}).get(network) or {}
+    return str(defined.get("name") or f"{project.model['name']}_{network}")
 
 
 def _name_servers(project: Project, given: Sequence[str]) -> list[str]:

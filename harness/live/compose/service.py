@@ -11,6 +11,8 @@ from typing import Any
 
 import docker.errors
 
+from harness.live.compose.networks import Networks
+from harness.live.compose.service_pod import OUTSIDE
 from harness.live.compose.stack import Stack
 from harness.live.containers.container import Slot
 from harness.live.containers.engine import TROUBLE, one_line
@@ -38,8 +40,9 @@ class Service(Slot):
     is_reused = True
     is_borrowed = True
 
-    def __init__(self, stack: Stack, node: str, ports: Sequence[int]) -> None:
+    def __init__(self, stack: Stack, networks: Networks, node: str, ports: Sequence[int]) -> None:
         self._stack = stack
+        self._networks = networks
         self._node = node
         self.policy: dict[str, Any] = self.container.attrs["HostConfig"]["RestartPolicy"]
         """the restart policy that Compose gave the container"""
@@ -89,9 +92,12 @@ class Service(Slot):
             self._connections = await self._count_connections()
         self._started_at = time.monotonic()
 
+    def exited(self) -> None:
+        self._networks.exited(self._node)
+
     async def _count_connections(self) -> int:
         opened = {} if self._pod is None else await asyncio.to_thread(self._pod.connections)
-        return sum(count for address, count in opened.items() if address)
+        return sum(count for peer, count in opened.items() if peer != OUTSIDE)
 
     async def _is_yet_to_connect(self) -> bool:
         """A worker shows no other sign of having started than to connect to the services that it used before."""

@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +19,8 @@ import msgspec
 from harness.live import slow_starts
 from harness.live.compose import cleanup, injected, rewrite, sharing
 from harness.live.compose.images import Images
-from harness.live.compose.rewrite import Private, Replica, pod_of
+from harness.live.compose.rewrite import Private, pod_of
+from harness.live.compose.service_pod import OUTSIDE, ServicePod
 from harness.live.compose.two_versions import TwoVersions
 from harness.live.containers import engine
 from harness.live.containers.container import image_of
@@ -28,7 +30,8 @@ from harness.live.leftovers import scratch
 from harness.live.members.footprint import Footprint
 from harness.live.members.last_words import last_error
 from harness.live.reaper import Reaper, kill_group
-from harness.live.third_party.pod import Pod, pod_image
+from harness.live.third_party.pod import pod_image
+from harness.systems.compose import jobs
 from harness.systems.compose.project import Project, complaint, program
 from harness.systems.compose.upgrade import Upgrade
 from nemeses.types.upgrade import NEW, OLD
@@ -60,7 +63,9 @@ class Stack:
         self.finished: set[str] = set()
         """the nodes that have turned out to be one-shot jobs"""
         self.containers: dict[str, Any] = {}
-        self.pods: dict[str, Pod] = {}
+        self.pods: dict[str, ServicePod] = {}
+        self.address_owners: dict[tuple[str, str], str] = {}
+        """a network and an address in it -> the node that had it last"""
         self.footprints = {node: Footprint(run.nodes / node) for node in self.replicas}
         """the images of the containers, for the jobs and services that no runner starts"""
         self.was_cut_short = False
@@ -94,13 +99,31 @@ class Stack:
                 found = await self._create_containers()
                 if self._hasten_health_checks():
                     found = await self._create_containers()
+        for node, replica in self.replicas.items():
+            if (container := found.get(pod_of(replica.name))) is not None:
+                may_leave = rewrite.may_leave(self.project, replica.service)
+                self.pods[node] = ServicePod(node, container, self._run.token, may_leave=may_leave)
+        await self._start_pods()
 
-        def start(replica: Replica) -> None:
-            self.pods[replica.node] = Pod(replica.node, found[pod_of(replica.name)], self._run.token)
+    async def _start_pods(self) -> None:
+        """Start the pods with static addresses first, so that no other takes one, and those that will stop last.
 
-        owners = [replica for replica in self.replicas.values() if pod_of(replica.name) in found]
-        await asyncio.gather(*(asyncio.to_thread(start, replica) for replica in owners))
-        await asyncio.gather(*(asyncio.to_thread(self._prepare, replica) for replica in owners))
+        The engine hands out the lowest free address. A gap below the services would move the next that restarts.
+        """
+        brief = {*self.project.one_shot, *jobs.likely_jobs(self.project)}
+        brief.update(self.versions.upgrade.added if self.versions else ())
+
+        def turn(node: str) -> tuple[bool, bool]:
+            return not self.pods[node].static_networks, self.replicas[node].service in brief
+
+        for _, nodes in groupby(sorted(self.pods, key=turn), turn):
+            await asyncio.gather(*[asyncio.to_thread(self.pods[node].start) for node in nodes])
+        self.address_owners = {at: node for node, pod in self.pods.items() for at in pod.addresses.items()}
+        await asyncio.gather(*(asyncio.to_thread(self._prepare, pod) for pod in self.pods.values()))
+
+    def _prepare(self, pod: ServicePod) -> None:
+        pod.confine(self.address_owners)
+        pod.copy_directories()
 
     def _create_assertions_file(self, node: str) -> None:
         read = rewrite.assertions_file(self._run.nodes, node)
@@ -168,13 +191,6 @@ class Stack:
     def _note_image(self, node: str, version: str) -> None:
         self.footprints[node].add_container(version, *image_of(self.containers[node]))
 
-    def _prepare(self, replica: Replica) -> None:
-        pod = self.pods[replica.node]
-        peers = [
-            at for other in self.pods.values() for net, at in other.addresses.items() if net in pod.addresses
-        ]
-        pod.prepare(peers, may_leave=rewrite.may_leave(self.project, replica.service))
-
     async def start(self) -> None:
         """Start the services in the order of their dependencies. Raises StartError."""
         later = self.versions.added if self.versions else []
@@ -187,15 +203,22 @@ class Stack:
         await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build", *names)
 
     async def replace(self, node: str) -> None:
-        """Give a node that is down a new container, with the same volumes. It does not start. Raises StartError."""
-        old, name = self.containers[node], self.replicas[node].name
-        await asyncio.to_thread(self._mark_anonymous_volumes, old)
+        """Give a node a new container and a new pod, with the same volumes. Both are down. Raises StartError."""
+        name, pod = self.replicas[node].name, self.pods.get(node)
+        await asyncio.to_thread(self._mark_anonymous_volumes, self.containers[node])
+        names = [name, pod_of(name)] if pod else [name]
         await self._compose(
-            self._model, "up", "--no-start", "--no-deps", "--no-build", "--force-recreate", name
+            self._model, "up", "--no-start", "--no-deps", "--no-build", "--force-recreate", *names
         )
-        own = {"label": [f"{cleanup.PROJECT}={self._run.name}", f"{SERVICE}={name}"]}
-        [self.containers[node]] = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
+        if pod:
+            pod.container = await asyncio.to_thread(self._container_of, pod_of(name))
+        self.containers[node] = await asyncio.to_thread(self._container_of, name)
         await self._copy_files(node)
+
+    def _container_of(self, service: str) -> Any:
+        own = {"label": [f"{cleanup.PROJECT}={self._run.name}", f"{SERVICE}={service}"]}
+        [container] = self._client.containers.list(all=True, filters=own)
+        return container
 
     async def _copy_files(self, node: str) -> None:
         name = self.replicas[node].name
@@ -217,21 +240,38 @@ class Stack:
         """Return the labels of something that Compose does not know, but that is removed with the stack."""
         return engine.labels() | {cleanup.PROJECT: self._run.name}
 
-    def pod_for(self, node: str) -> Pod | None:
-        """Return the pod whose network a node uses: its own, or another service's. None if it has none."""
+    def owner_of(self, node: str) -> str:
+        """Return the node whose network a node uses, which is usually itself."""
         mode = self.project.services[self.replicas[node].service].get("network_mode", "")
         shared = [other for other, replica in self.replicas.items() if mode == f"service:{replica.name}"]
-        return self.pod_for(shared[0]) if shared else self.pods.get(node)
+        return self.owner_of(shared[0]) if shared else node
+
+    def pod_for(self, node: str) -> ServicePod | None:
+        """Return the pod whose network a node uses: its own, or another service's. None if it has none."""
+        return self.pods.get(self.owner_of(node))
+
+    def joins_present_pod(self, node: str) -> bool:
+        """Return whether a node's container was created for the pod that the owner of its network has now."""
+        pod = self.pods[self.owner_of(node)].container
+        mode = self.containers[node].attrs["HostConfig"]["NetworkMode"]
+        return mode.removeprefix("container:") in (pod.id, pod.name)
+
+    def nodes_named(self, name: str) -> list[str]:
+        """Return the nodes to which a DNS name leads while they run."""
+        return [node for node in self.pods if name.lower() in self._names_of(node)]
+
+    def _names_of(self, node: str) -> set[str]:
+        networks = self._model["services"][pod_of(self.replicas[node].name)]["networks"]
+        return {alias.lower() for at in networks.values() for alias in at["aliases"]}
 
     def traffic(self) -> dict[str, Any]:
         """Return the (client, server) pairs of services that connected, and each service's blocked connections."""
-        services = {at: self.replicas[n].service for n, pod in self.pods.items() for at in pod.all_addresses}
         lasting = self.project.services.keys() - self.project.one_shot
         pairs, blocked = set(), dict[str, int]()
         for node, pod in self.pods.items():
             service, opened = self.replicas[node].service, pod.connections()
-            pairs |= {(service, services[address]) for address in opened if address}
-            blocked |= {service: blocked.get(service, 0) + opened[""]} if "" in opened else {}
+            pairs |= {(service, self.replicas[peer].service) for peer in opened if peer != OUTSIDE}
+            blocked |= {service: blocked.get(service, 0) + opened[OUTSIDE]} if OUTSIDE in opened else {}
         return {"connections": sorted(pair for pair in pairs if lasting.issuperset(pair)), "blocked": blocked}
 
     def save_log(self, node: str, directory: Path | None = None) -> Path:
@@ -255,12 +295,15 @@ class Stack:
         """
         log, pod = self.save_log(node, directory), self.pod_for(node)
         clue = f"{node} logged: {last_error(log) or 'nothing'}"
-        if pod is not None and (
-            tried := pod.denied_names() or ["an outside address"] * ("" in pod.connections())
-        ):
+        if pod is not None and (tried := self._denied(pod)):
             option = f"--option 'compose={{allow: [outbound:{self.replicas[node].service}]}}'"
             return f"it may not reach {tried[0]} without {option}; {clue}"
         return clue
+
+    def _denied(self, pod: ServicePod) -> list[str]:
+        """Name what a service has tried to reach outside the stack."""
+        names = [name for name in pod.failed_lookups() if "." in name and not self.nodes_named(name)]
+        return names or ["an outside address"] * (OUTSIDE in pod.connections())
 
     def _failed_service(self) -> str:
         """Describe the first container that has failed, if any has."""

@@ -1,6 +1,6 @@
 """Rewrites two versions of a project as one, in which each service can have either version's container.
 
-The versions share the pods, networks and volumes, so addresses and data survive an upgrade.
+The versions share the networks, the volumes and the definitions of the pods.
 """
 
 from __future__ import annotations

@@ -37,6 +37,7 @@ DYING_S = 5.0
 """how long it may take to report the exit of a container that has run out of memory"""
 SIGNALLED = 128
 """the exit status of a process that a signal ended is 128 and the signal's number"""
+LAST_SIGNAL = 64
 
 Watch = Callable[[str, Callable[[int], None]], None]
 """takes a container's id and a function to call in the loop, with the exit status, when that container ends"""
@@ -84,8 +85,14 @@ class Slot(ABC):
     async def started(self, container: Any, incarnation: int) -> None:  # noqa: B027  optional
         """Complete the start of a container. Raises a Docker error, OSError or RemoteError."""
 
+    def exited(self) -> None:  # noqa: B027  optional
+        """Act once when a container has exited, before that is reported."""
+
     def vacated(self) -> None:  # noqa: B027  optional
         """Release what belonged to a container that no longer runs. This may be called more than once."""
+
+    def discard_volumes(self) -> None:  # noqa: B027  optional
+        """Implement ``Runner.discard_volumes``."""
 
     def root_shell(self) -> AbstractContextManager[Remote] | None:
         """Return a shell that may change the node's data, if the harness itself may not."""
@@ -196,6 +203,9 @@ class ContainerRunner(LocalRunner):
     def _shell(self) -> AbstractContextManager[Remote]:
         return self._slot.root_shell() or super()._shell()
 
+    def discard_volumes(self) -> None:
+        self._slot.discard_volumes()
+
     async def kill(self) -> None:
         if self.up:
             await self._end_by(self.container.kill)
@@ -299,9 +309,10 @@ class ContainerRunner(LocalRunner):
             self._ending = asyncio.get_running_loop().create_task(self._end(status))
 
     async def _end(self, status: int) -> None:
+        self._slot.exited()
         self._slot.vacated()
         await self.copy_log()
-        self._report_exit(SIGNALLED - status if status > SIGNALLED else status)
+        self._report_exit(exit_status(status))
 
     async def copy_log(self) -> None:
         async with self._copying:
@@ -318,6 +329,11 @@ class ContainerRunner(LocalRunner):
             if self.up and self._ending is None and self.container is not None:
                 with suppress(*TROUBLE, OSError):  # the log is then copied when the container exits
                     await asyncio.to_thread(self._log.follow, self.container)
+
+
+def exit_status(status: int) -> int:
+    """Return a container's exit status as that of a process, where a negative number stands for a signal."""
+    return SIGNALLED - status if SIGNALLED < status <= SIGNALLED + LAST_SIGNAL else status
 
 
 def image_of(container: Any) -> tuple[str, str]:

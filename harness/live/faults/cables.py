@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 from harness.live.faults.firewall import Firewall
 from harness.live.links.client_proxies import ClientProxies
@@ -44,10 +46,24 @@ class Cables:
     def has(self, node: str) -> bool:
         return node in self._firewall.remotes
 
+    def is_unplugged(self, node: str) -> bool:
+        return self._unplugged[node] > 0
+
+    @asynccontextmanager
+    async def rebuilding(self, node: str) -> AsyncIterator[None]:
+        """Keep a node unplugged, if it is, when the block gives it a new network."""
+        async with self._lock:
+            yield
+            if self.is_unplugged(node):
+                await self._insert_rules(node)
+
+    async def _insert_rules(self, node: str) -> None:
+        await self._change(node, [f"-I {rule}" for rule in reversed(RULES)])
+
     async def unplug(self, node: str) -> None:
         async with self._lock:
             if not self._unplugged[node]:
-                await self._change(node, [f"-I {rule}" for rule in reversed(RULES)])
+                await self._insert_rules(node)
                 self._clients.silence(node)
             self._unplugged[node] += 1
 

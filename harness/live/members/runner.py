@@ -167,6 +167,9 @@ class Runner(ABC):
         """Undo the damage to a node that is down. Changes since then stay, unless it ``has_refused`` to serve."""
         await self.on_data(self.damager.mend, has_refused)
 
+    def discard_volumes(self) -> None:  # noqa: B027  optional
+        """Give the next start none of the data that the node keeps outside its data directory."""
+
     async def keep(self) -> None:
         """Make the damage permanent by deleting the backup."""
         await self.on_data(disk.forget)

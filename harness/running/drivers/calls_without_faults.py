@@ -22,6 +22,7 @@ from harness.running.drivers.stack import Call
 from harness.running.drivers.user_functions import Functions
 from harness.running.faults.nemesis_driver import AwaitedCalls
 from harness.runtime import Runtime
+from nemeses import services
 from workloads.generators import Gen, map_ops, one
 
 FIRST_CALLS_S = 30.0
@@ -138,6 +139,8 @@ class DriverCalls:
                 recovery.note(call)
                 if was_failing and not recovery.is_failing:
                     self._note_recovery(name, returned_s - start_s)
+            if not call.ok and services.lost(self._runtime):
+                break
             if recovery.is_overdue:
                 self._note_partial_outage(name, recovery)
                 break

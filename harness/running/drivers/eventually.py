@@ -162,7 +162,7 @@ class EventuallyCheck:
                 return
             if self._is_moot():
                 self.conclusion.outcome = "unknown"
-                self.conclusion.why = "had not passed yet when another function found a violation"
+                self.conclusion.why = "had not passed yet when the run failed for another reason"
                 return
             wait.failed(last, began_s)
             if last.failure is not None and not last.failure.ops and began_s >= wait.search_s:

@@ -31,6 +31,7 @@ from harness.running.drivers.eventually import CheckTimes, EventuallyCheck
 from harness.running.drivers.failed_assertion import TEXT_MAX, recordable_text
 from harness.running.drivers.stack import Call, ForChecks, Reachable, Stack
 from harness.running.recording.history_checksums import Sink
+from nemeses import services
 from workloads.drivers import NAME
 from workloads.port import Workload
 
@@ -128,7 +129,7 @@ class Functions:
         spec = self._spec
         limits = CheckTimes(EVENTUALLY_S.of(spec), check_patience_s(spec), SETTLING_S.of(spec), self._pause_s)
         checks = self._eventually = [
-            EventuallyCheck(name, partial(self._check, name, check), self._now_s, limits, self._has_violation)
+            EventuallyCheck(name, partial(self._check, name, check), self._now_s, limits, self._has_failed)
             for name, check in functions_of(spec, "eventually").items()
         ]
         await self._side_by_side(check.settle(self.calls, since_s) for check in checks)
@@ -147,9 +148,10 @@ class Functions:
         value = msgspec.to_builtins(conclusion)
         self._history.record(Op(-1, self._cluster.now(), NEMESIS, "info", CHECK, value=value))
 
-    def _has_violation(self) -> bool:
-        """Return whether some function has raised ``Violation``."""
-        return self._recorded_violation or any(check.conclusion.is_final for check in self._eventually)
+    def _has_failed(self) -> bool:
+        """Return whether some function has raised ``Violation``, or a service stays down."""
+        has_violation = any(check.conclusion.is_final for check in self._eventually)
+        return self._recorded_violation or has_violation or bool(services.lost(self._cluster))
 
     def _spawned(self, work: Coroutine[Any, Any, None]) -> Any:
         """Start ``work``, and return a mailbox that receives an item when it has ended."""

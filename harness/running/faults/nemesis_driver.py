@@ -24,7 +24,7 @@ from harness.running.faults.refutation import Refutation
 from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.stop_at_first_violation import OnlineChecks
 from harness.runtime import Mailbox, Runtime
-from nemeses import crash_points
+from nemeses import crash_points, services
 from nemeses.family import LIFE, NEW_LEADER, REACHABLE, Family, not_felt
 from nemeses.fault import DISK_EVENT, Fault, Trigger
 from nemeses.overlap import Claims, FaultView
@@ -319,6 +319,8 @@ class NemesisDriver:
             if self._runtime.now() >= healed_ns + awaited.limit_ns:
                 since = "the last injected fault" if self._ended else "the start"
                 self._why_stuck = f"no {missing} succeeded within {duration(awaited.limit_ns)} after {since}"
+            elif lost := services.lost(self._cluster):
+                self._why_stuck = f"{listing(lost)} had exited, and no {missing} had succeeded"
             if self._why_stuck or self._online_checks.over():
                 return
             await self._runtime.sleep_until(self._runtime.now() + poll_ns)

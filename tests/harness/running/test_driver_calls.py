@@ -151,3 +151,10 @@ def test_a_driver_that_works_as_well_as_before_has_recovered(works):
 def test_a_permanent_fault_may_take_a_shard_away():
     permanent = {**KILL, "permanent": True}
     assert around_a_fault(lambda n, is_after: not is_after or n % 2, faults=[permanent]).verdict == "valid"
+
+
+@pytest.mark.parametrize(("lost", "is_brief"), [(["worker"], True), ([], False)])
+def test_no_recovery_is_awaited_from_a_service_that_stays_down(monkeypatch, lost, is_brief):
+    monkeypatch.setattr(Jumping, "services", SimpleNamespace(lost=lambda: lost), raising=False)
+    _, calls, _ = called(lambda calls, _: calls.final(), drivers=[failing_until(10**6)])
+    assert (len(calls) == 1) == is_brief

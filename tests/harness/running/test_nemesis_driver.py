@@ -51,7 +51,7 @@ def test_a_fault_waits_for_each_driver(recovery_s: int, first_stop_ms: int, begi
     spans = [(0, first_stop_ms), (0, 1000), (3000, 4000)]
     faults = [Fault(start_ms=start, stop_ms=stop, **kill) for start, stop in spans]
     runtime = Application(recovery_s)
-    port = Mock(observe=AsyncMock(return_value={}))
+    port = Mock(observe=AsyncMock(return_value={}), services=None)
     watch = Mock(over=lambda: False)
     awaited = AwaitedCalls(frozenset({"read", "write"}), 60 * SECOND)
     driver = NemesisDriver(
@@ -69,7 +69,7 @@ def test_a_fault_follows_as_soon_as_a_write_succeeds(recovery_s, is_stuck):
     faults = [Fault(start_ms=start, stop_ms=start + 300, **kill) for start in (0, 1000)]
     runtime = Application(recovery_s)
     runtime.ledger.ops.append(Op(0, 0, 1, "invoke", "write"))
-    port = Mock(observe=AsyncMock(return_value={}))
+    port = Mock(observe=AsyncMock(return_value={}), services=None)
     watch = Mock(over=lambda: False, sleep_until=lambda _, time: runtime.sleep_until(time))
     awaited = AwaitedWrite(frozenset({"read"}), 60 * SECOND)
     driver = NemesisDriver(
@@ -97,7 +97,7 @@ def test_a_run_that_skipped_faults_cannot_pass_although_the_application_recovers
         Schedule(faults=faults),
         {"kill": Mock()},
         runtime,
-        Mock(observe=AsyncMock(return_value={})),
+        Mock(observe=AsyncMock(return_value={}), services=None),
         ledger,
         Mock(),
         Triggers(),

@@ -27,7 +27,7 @@ def test_only_an_exit_before_the_faults_shows_a_job(name: str, is_after_faults: 
     stack = Mock(project=project, replicas={name: Replica(name, name, name)}, finished=set())
     service = Mock(policy={"Name": "no"}, trouble=AsyncMock(return_value="exited"), last_check=AsyncMock())
     subject = Mock(adapter=Mock(spec=ComposeAdapter), families=["kill"])
-    operator = StackOperator(subject, Path(), stack, {name: service}, 1)
+    operator = StackOperator(subject, Path(), stack, AsyncMock(), {name: service}, 1)
     member = Mock(runner=Mock(exit_status=0))
     member.name = name
     cluster = Mock(member=lambda _: member, up=lambda _: False, is_kept_down=stack.finished.__contains__)
@@ -58,7 +58,7 @@ def starting(restarts: int, trouble: str) -> StackOperator:
         name: Mock(state=AsyncMock(return_value=state), trouble=AsyncMock(return_value=why))
         for name, why in troubles.items()
     }
-    return StackOperator(Mock(adapter=Mock(spec=ComposeAdapter)), Path(), stack, services, 0.5)
+    return StackOperator(Mock(adapter=Mock(spec=ComposeAdapter)), Path(), stack, AsyncMock(), services, 0.5)
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_a_service_that_only_checks_use_has_no_connection_from_clients(
     stack.pod_for.return_value = AsyncMock()
     subject = Mock(adapter=Mock(spec=ComposeAdapter, groups=()))
     subject.spec.workload = workload
-    operator = StackOperator(subject, Path(), stack, dict.fromkeys(services, Mock()), 1)
+    operator = StackOperator(subject, Path(), stack, AsyncMock(), dict.fromkeys(services, Mock()), 1)
     operator.cluster = Mock(driven_nodes={"app0"}, checked_nodes={"app1", "db"})
 
     async def main() -> None:

@@ -30,7 +30,7 @@ def deployment(*failures: str) -> Deployment:
     upgrade = Upgrade(project, project, Trees(Path("old"), Path("new")), dict.fromkeys(SERVICES, "`image`"))
     replicas = {name: Replica(name, name, name) for name in SERVICES}
     stack = Mock(replicas=replicas, finished=set(), deploy=AsyncMock())
-    made = Deployment(Mock(families=["upgrade", "kill"]), upgrade, stack, {"app": Mock()}, 1)
+    made = Deployment(Mock(families=["upgrade", "kill"]), upgrade, stack, AsyncMock(), {"app": Mock()}, 1)
     made.cluster = Mock(nodes=["app"], spawn=lambda coroutine: coroutine.close())
     made.cluster.dependents = AsyncMock(release=Mock())
     made.cluster.startup.rules.timeout_s = -1  # no time for another attempt

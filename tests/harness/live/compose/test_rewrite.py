@@ -98,9 +98,8 @@ def test_nothing_is_shared_with_a_running_copy(tmp_path: Path) -> None:
     assert "tags" not in Images(found).model(tmp_path)["services"]["app"]["build"]
     assert {model["services"][name]["image"] for name in ("app", "worker", "worker--2")} == {app["image"]}
     assert app["image"].startswith("splitbrain-build:")
-    assert not any(
-        {"name", "external"} & one.keys() for part in ("volumes", "networks") for one in model[part].values()
-    )
+    assert not any({"name", "external"} & one.keys() for one in model["volumes"].values())
+    assert all(one["name"].startswith("run-") and "external" not in one for one in model["networks"].values())
     mounts = {mount["target"]: (mount["type"], mount.get("read_only")) for mount in app["volumes"]}
     assert [mounts[target] for target in ("/c", "/d", "/e")] == [
         ("volume", None),
@@ -108,6 +107,18 @@ def test_nothing_is_shared_with_a_running_copy(tmp_path: Path) -> None:
         ("volume", None),
     ]
     assert "shop-app" in model["services"]["app--pod"]["networks"]["proxy"]["aliases"]
+
+
+def test_names_also_resolve_with_the_name_that_their_network_has_outside_a_run(tmp_path: Path) -> None:
+    text = """
+        name: shop
+        services: {db: {image: db, container_name: meta, networks: [default, back]}}
+        networks: {default: {name: corp.test}, back: {}}
+    """
+    networks = rewritten(read(tmp_path, text))["services"]["db--pod"]["networks"]
+    assert {"db.corp.test", "meta.corp.test"} <= set(networks["default"]["aliases"])
+    assert "db.shop_back" in networks["back"]["aliases"]
+    assert "db.corp.test" not in networks["back"]["aliases"]
 
 
 def test_a_socket_in_a_read_only_directory_is_refused_or_left_behind(

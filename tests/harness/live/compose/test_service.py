@@ -22,6 +22,6 @@ def test_data_that_was_unread_before_a_pause_is_no_effect(
 ) -> None:
     tables = [[ABANDONED, IDLE], [ABANDONED, IDLE._replace(unread=IDLE.unread + arrived)]]
     monkeypatch.setattr(service, "sockets_at", Mock(side_effect=tables))
-    worker = service.Service(MagicMock(project=Project((), Settings(), {})), "worker", ())
+    worker = service.Service(MagicMock(project=Project((), Settings(), {})), Mock(), "worker", ())
     assert asyncio.run(worker.stalled_traffic(is_paused=False)) == 0
     assert asyncio.run(worker.stalled_traffic(is_paused=True)) == stalled
