@@ -7,18 +7,14 @@ for third-party systems, which this module leaves to the harness.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import partial
 from importlib.metadata import EntryPoint, entry_points
 
 import msgspec
 
-from nodes import description
 from nodes.bft.system import SYSTEM as BFT
 from nodes.description import System
 from nodes.gossip.system import SYSTEM as GOSSIP
-from nodes.raft.bugs import BUGS
 from nodes.raft.system import SYSTEM as RAFT
-from nodes.raft.system import build_raft
 
 GROUP = "splitbrain.systems"
 
@@ -27,10 +23,6 @@ OWN = (RAFT, GOSSIP, BFT)
 HYBRID = EntryPoint("hybrid", "fleet.hybrid.system:SYSTEM", GROUP)
 FLEET_BFT = EntryPoint("fleet-bft", "fleet.bft.system:SYSTEM", GROUP)
 """These are in no package's metadata, so a plug-in of the same name takes precedence, and no checkout reinstalls."""
-
-# Public API for plug-ins: ``planted(name)`` returns a deliberate Raft bug, and ``log_of(name)`` its WAL class.
-planted = partial(description.planted, BUGS)
-log_of = RAFT.log
 
 
 def completed(system: System, known: Iterable[System] = OWN) -> System:
@@ -83,4 +75,4 @@ SYSTEMS: dict[str, System] = _installed()
 ALIASES: dict[str, System] = {"fleet.hybrid": HYBRID.load(), "fleet.bft": FLEET_BFT.load()}
 """names for ``python -m nodes`` that no plug-in takes over"""
 
-__all__ = ["ALIASES", "RAFT", "SYSTEMS", "System", "build_raft", "completed", "log_of", "planted"]
+__all__ = ["ALIASES", "RAFT", "SYSTEMS", "System", "completed"]

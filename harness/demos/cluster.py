@@ -32,7 +32,7 @@ from harness.running.replay import replay
 from harness.shrinking.inspection import STEPS_VARIABLE
 from harness.shrinking.search import shrink
 from harness.storage.store import Store
-from nodes.bugs import BUGS
+from nodes.raft.bugs import BUGS
 
 BUG = "short-read-quorum"
 PLANTED = "planted-bug"

@@ -8,7 +8,7 @@ import pytest
 
 from nodes.kernel import Now, Persist, Start, Stored, Timer
 from nodes.raft.messages import RaftRecord
-from nodes.systems import build_raft
+from nodes.raft.system import build_raft
 from nodes.wal import SECTOR, Wal
 from tests.nodes.memory_disk import Memory
 

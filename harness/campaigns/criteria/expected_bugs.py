@@ -1,6 +1,6 @@
 """Determines whether a campaign caught the bugs that it was expected to catch, and with which seeds.
 
-Each planted bug lists the signatures (``checker:anomaly``) that must all appear (``nodes/bugs.py``). For a
+Each planted bug lists the signatures (``checker:anomaly``) that must all appear (``nodes/*/bugs.py``). For a
 configuration that is expected to fail without a planted bug, any invalid run is enough.
 """
 

@@ -7,7 +7,7 @@ import pytest
 from nodes.kernel import Now, Receive, Request, Send, Timer
 from nodes.raft.messages import Append, Forward, Forwarded, Heartbeat, HeartbeatReply, InstallSnapshot
 from nodes.raft.service import TRANSFER
-from nodes.systems import build_raft
+from nodes.raft.system import build_raft
 from tests.nodes.slow_network import MBIT, SlowNetwork
 
 NAMES = ("n0", "n1", "n2")

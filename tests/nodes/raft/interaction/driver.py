@@ -39,7 +39,7 @@ from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, Start, Sto
 from nodes.raft import messages as raft
 from nodes.raft.config import RaftConfig
 from nodes.raft.core import Raft
-from nodes.systems import build_raft
+from nodes.raft.system import build_raft
 from tests.disk import Disk
 from tests.nodes.raft.interaction import drawing
 

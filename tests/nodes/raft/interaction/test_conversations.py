@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nodes.bugs import BUGS
+from nodes.raft.bugs import BUGS
 from nodes.wal import Wal
 from tests.nodes.raft.interaction.driver import Conversation, Script, ScriptError
 

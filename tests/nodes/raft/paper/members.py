@@ -20,7 +20,7 @@ from nodes.kernel import (
 from nodes.raft.core import Raft
 from nodes.raft.invariants import RaftState
 from nodes.raft.messages import Entries, Entry, HardState, Vote
-from nodes.systems import build_raft
+from nodes.raft.system import build_raft
 from tests.nodes.raft.interaction.driver import Conversation
 
 NOW = Now(0, 0)
