@@ -381,10 +381,7 @@ class Wal:
         if isinstance(segment, WalCorruptError):
             raise segment
         found, data = segment
-        if found.version == SUMMED and (number or not SECTOR < found.more <= len(data)):
-            raise WalCorruptError(self._log(number), MORE_AT, "not a valid format 2 log")
-        replaced = self._replaced_summary(found, data) if found.version == SUMMED else []
-        start = found.more if replaced else SECTOR
+        replaced, start = self._upgrade_summed(number, segment) if found.version == SUMMED else ([], SECTOR)
         records, marks, end = self._read_frames(self._log(number), data, found.synced, start)
         summary = max(marks, default=0)
         return _Log(
@@ -412,18 +409,21 @@ class Wal:
         data = data[:length]
         return self._read_frames(name, data, length, SECTOR).records, data
 
-    def _replaced_summary(self, found: Header, data: bytes) -> list[Any]:
-        """Return the records of the backup log if the snapshot in ``data`` is corrupt; [] if the snapshot is intact.
+    def _upgrade_summed(self, number: int, segment: _Segment) -> tuple[list[Any], int]:
+        """Read a file in format 2 as a plain log. Return the records that precede its frames, and where those begin.
 
-        Only format version 2 has such a backup: a copy of the log from before the last compaction.
+        Its first frame is a snapshot. If that is corrupt, the backup of the log from before it takes its place.
         """
+        found, data = segment
+        if number or not SECTOR < found.more <= len(data):
+            raise WalCorruptError(self._log(number), MORE_AT, "not a valid format 2 log")
         summary = data[SECTOR : found.more]
         if (
             len(summary) >= FRAME.size
             and FRAME.unpack_from(summary)[0] == len(summary) - FRAME.size
             and self._intact(summary, FRAME.unpack_from(summary)[1])
         ):
-            return []
+            return [], SECTOR
         name = self._name + BEFORE
         if not self._files.exists(name):
             raise WalCorruptError(
@@ -431,7 +431,8 @@ class Wal:
             )
         before = self._files.read(name)
         read_header(name, before)
-        return self._read_frames(name, before, len(before), SECTOR).records
+        records = self._read_frames(name, before, len(before), SECTOR).records
+        return records, found.more if records else SECTOR
 
     def _read_frames(self, name: str, data: bytes, marker: int, at: int) -> _Frames:
         """Read the frames from offset ``at`` up to the first bad one."""
