@@ -126,7 +126,7 @@ class Raft:
         self.heard_ns = LONG_AGO
         """when this node last heard from a leader"""
         self.leader_ms: int | None = None
-        """the cluster's time in the leader's last heartbeat; None before the first, 0 from earlier releases"""
+        """the cluster's time in the leader's last heartbeat; None before the first"""
         self.forwarded = Forwards()
         self.busy_ns = LONG_AGO
         """until when large messages to or from the leader may delay the responses to forwarded requests"""
@@ -1190,7 +1190,7 @@ class Raft:
         elif m.index > transfer.index:
             progress.stop_transfer()  # the snapshot is too old for the follower, which will ask again
         elif transfer.has_arrived(m):
-            self._send_piece(src, transfer.advance(self.term, self.now_ns, may_cut=m.joins))
+            self._send_piece(src, transfer.advance(self.term, self.now_ns))
         elif transfer.is_lost(m):
             progress.stop_transfer()
             self._send_snapshot(src)
@@ -1376,7 +1376,7 @@ class Raft:
 
     def _on_forward(self, src: str, m: Forward) -> None:
         # A new leader resumes from the time of its last entry, so times of earlier terms may lie in its future.
-        outdated = 0 < m.term < self.term or self._is_outdated(m.since)
+        outdated = m.term < self.term or self._is_outdated(m.since)
         if self.role is LEADER and outdated and not self._knows(m.client, m.client_msg_id):
             self._decline(m.client, m.client_msg_id, f"the request took too long to reach {self.id}", src)
         else:
@@ -1400,10 +1400,9 @@ class Raft:
             if request.transfer_ns:  # the others may have queued behind it
                 self.forwarded.postpone(self.now_ns - request.first_ns, self.now_ns + self._timeout_ns)
             reply = m.reply
-            # A leader of an earlier release may reject a copy of a write while the first one can still commit.
+            # A former leader's rejection says nothing about the copy that went to the present one.
             rejected = reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE
-            maybe_earlier = src != self.leader or not self.leader_ms
-            if rejected and maybe_earlier and not self._is_read(request.body):
+            if rejected and src != self.leader and not self._is_read(request.body):
                 reply = {**reply, "code": kernel.TIMEOUT}
             self._out.append(Reply(m.client, m.client_msg_id, reply))
 

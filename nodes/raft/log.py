@@ -10,7 +10,7 @@ import msgspec
 from nodes.machine import Machine
 from nodes.raft.configurations import Configuration
 from nodes.raft.messages import Beginning, Entries, Entry, HardState, RaftRecord, Snapshot
-from nodes.raft.snapshots import Incoming
+from nodes.raft.snapshots import Incoming, upgraded
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -135,11 +135,12 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
                 found.term, found.vote, found.version = record.term, record.vote, record.version
                 found.fresh = record.fresh
             case Snapshot():
-                if found.state is None or record.number <= 1:
-                    found.state = Incoming(record, machine(), session_ms)
-                    found.members = record.index, record.members
-                else:
-                    assert found.state.take(record), "a chunk of the snapshot is missing"
+                for chunk in upgraded(record, session_ms):
+                    if found.state is None or chunk.number == 1:
+                        found.state = Incoming(chunk, machine(), session_ms)
+                        found.members = chunk.index, chunk.members
+                    else:
+                        assert found.state.take(chunk), "a chunk of the snapshot is missing"
             case Beginning():
                 if not found.log.has(record.index, record.term):
                     found.log = Log(record.index, record.term)

@@ -88,7 +88,7 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_def
     ok: bool
     index: int
     rejected: int = 0
-    """the ``prev_index`` of the message that was rejected; 0 from nodes of earlier releases"""
+    """the ``prev_index`` of the message that was rejected"""
     lacks_state: bool = False
     """whether the follower needs a snapshot although it has these entries: its own snapshots are damaged"""
 
@@ -96,7 +96,7 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_def
 class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
     """One chunk of a snapshot of the state machine and client sessions at log ``index``.
 
-    Chunks are numbered from 1. A ``number`` of 0 marks the legacy format: a whole snapshot in one text record.
+    Chunks are numbered from 1. ``snapshots.upgraded`` converts a stored record whose ``number`` is 0.
     """
 
     index: int
@@ -124,7 +124,7 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
     index: int
     number: int
     joins: bool = False
-    """whether the follower can join pieces that are ``cut``; earlier releases cannot"""
+    """read only by leaders of 0.9.0, which send no ``cut`` pieces without it"""
 
 
 class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):
@@ -138,7 +138,7 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     addresses: dict[str, str] = msgspec.field(default_factory=dict)
     """the members' addresses, for a follower whose log may not have them yet"""
     time: int = 0
-    """the cluster's time, at least 1; 0 from earlier releases"""
+    """the cluster's time, at least 1"""
     pause_ms: int = 0
     """how long the large message that follows may take to arrive"""
 
@@ -165,7 +165,7 @@ class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True)
     since: int = 0
     """the cluster's time that the sender knew when the request reached it; 0: unknown"""
     term: int = 0
-    """the term to which ``since`` belongs; 0 from earlier releases"""
+    """the term to which ``since`` belongs"""
 
 
 class Forwarded(Message, frozen=True, tag="forward_ok", gc=False):

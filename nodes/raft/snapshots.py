@@ -15,6 +15,7 @@ long enough to replicate that log and transfer leadership.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 import msgspec
@@ -98,17 +99,8 @@ class Incoming:
         self.sessions = Sessions(session_ms)
         self.bytes = len(first.state)
         self._parts: list[bytes] = []
-        if first.number:
-            *figures, now = _decode_figures(first.state)
-            machine.figures, self.sessions.now = tuple(figures), now or 0
-        else:
-            assert isinstance(machine, KeyValue), (
-                "the old text snapshot format supports only the key-value store"
-            )
-            state, sessions = _decode_text(first.state)
-            machine.load(state)
-            for client, (msg_id, reply) in sessions.items():
-                self.sessions.note(client, msg_id, reply)
+        *figures, now = _decode_figures(first.state)
+        machine.figures, self.sessions.now = tuple(figures), now or 0
 
     def take(self, piece: Snapshot, *, cut: bool = False) -> Snapshot | None:
         """Load a chunk, and return the record to store. None if it is out of sequence or of another snapshot.
@@ -125,6 +117,20 @@ class Incoming:
         state, self._parts = b"".join(self._parts), []
         read(state, (*self.machine.tables, self.sessions))
         return replace(piece, state=state)
+
+
+def upgraded(record: Snapshot, session_ms: int) -> Iterator[Snapshot]:
+    """Yield a stored record as chunks. A log in format 2 has a whole key-value store in one record of text."""
+    if record.number:
+        yield record
+        return
+    (state, replies), machine, sessions = _decode_text(record.state), KeyValue(), Sessions(session_ms)
+    machine.load(state)
+    for client, (msg_id, reply) in replies.items():
+        sessions.note(client, msg_id, reply)
+    snapshot = Outgoing(record.index, record.term, record.members, machine, sessions)
+    while not snapshot.done:
+        yield snapshot.take(CUT_BYTES_MAX)
 
 
 class Transfer:
@@ -149,9 +155,9 @@ class Transfer:
         piece = self._outgoing.piece
         return 0 if piece is None else len(piece.state)
 
-    def advance(self, term: int, now_ns: int, *, may_cut: bool = False) -> InstallSnapshot:
+    def advance(self, term: int, now_ns: int) -> InstallSnapshot:
         """Return the message with the next chunk."""
-        piece = self._outgoing.take(self._size, may_cut=may_cut)
+        piece = self._outgoing.take(self._size, may_cut=True)
         self.advanced_ns = self.sent_ns = now_ns
         self._number, self._repeated = piece.number, False
         return InstallSnapshot(term, piece, self._outgoing.done, self._outgoing.is_cut)
@@ -215,7 +221,7 @@ class Snapshots:
     def begins_with(self, piece: Snapshot, term: int) -> bool:
         """Return whether this chunk begins a new snapshot. A late copy of a first chunk does not."""
         held = self._from(term)
-        return piece.number <= 1 and (held is None or piece.index > held.index)
+        return piece.number == 1 and (held is None or piece.index > held.index)
 
     def receive(self, incoming: Incoming, term: int) -> None:
         """Begin to receive a snapshot from the leader of ``term``, and abandon any other."""

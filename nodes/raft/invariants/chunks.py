@@ -38,7 +38,7 @@ def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:
     if m != peer.chunk or not peer.has_transfer:
         _moves_on(core, send, peer, len(events) == 1)
         node.needs_deliveries = True
-    if m.piece.number > 1 and peer.joins and size > 2 * core.config.snapshot_piece_bytes:
+    if m.piece.number > 1 and size > 2 * core.config.snapshot_piece_bytes:
         departs("FlowLimited", f"{core.id} sent {send.to} a chunk of {size} bytes without cutting it")
     is_repeated = m == peer.chunk and m.piece.number > 1 and len(events) == 1
     peer.useless_chunks = peer.useless_chunks + peer.needs_other_chunk if is_repeated else 0
@@ -104,7 +104,6 @@ def got_snapshot_arrived(
         departs("RepairAdvances", f"{core.id} sent {src} chunk {following.piece.number} in response to {m}")
     if m.term != reign.term or src not in node.members:
         return
-    peer.joins |= m.joins
     is_due = is_current and peer.wants_rest and timeouts_since(core, peer.chunk_ns) < PATIENCE / 2
     if is_due and chunk and m.number == chunk.piece.number and not chunk.last and following is None:
         departs("RepairAdvances", f"{src} acknowledged chunk {m.number}, but {core.id} sent no other")

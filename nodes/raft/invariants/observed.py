@@ -77,8 +77,6 @@ class Peer(msgspec.Struct, gc=False):
     needs_other_chunk: bool = False
     useless_chunks: int = 0
     """whether it has since reported that it has or cannot use that chunk, and how often it got it again anyway"""
-    joins: bool = False
-    """whether it can join chunks that are cut"""
     chunk_ns: int = LONG_AGO
     wants_rest: bool = False
     """when it was first sent ``chunk``, and whether nothing since has been a reason to begin another snapshot"""

@@ -9,7 +9,7 @@ from fleet.system import SYSTEM as FLEET
 from nodes.kernel import Receive, Request
 from nodes.raft import service
 from nodes.raft.messages import Forward, Forwarded
-from nodes.systems import build_raft
+from nodes.raft.system import build_raft
 from nodes.tcp.seal import PAYLOAD_MAX
 from tests.nodes.raft.paper.members import Timed
 
@@ -133,16 +133,12 @@ def test_a_late_copy_expires_whatever_its_sender_knew_of_the_time(idle_ms, befor
     assert c.last("r")["value"] == "new"
 
 
-@pytest.mark.parametrize(
-    ("tells_the_time", "src", "code"), [(True, "n0", 11), (False, "n0", 0), (True, "n2", 0)]
-)
-def test_an_earlier_releases_rejection_of_a_forwarded_write_is_not_definite(tells_the_time, src, code):
+@pytest.mark.parametrize(("src", "code"), [("n0", 11), ("n2", 0)])
+def test_only_the_leaders_rejection_of_a_forwarded_write_is_definite(src, code):
     c = Lossy()
     c.run(100)
     c.cut = True
     c.ask("n1 a:1 write key=k value=1", 1)
-    if not tells_the_time:
-        c.core("n1").leader_ms = 0
     c.feed(c.members["n1"], Receive(src, Forwarded("a", 1, {"type": "error", "code": 11, "text": "not now"})))
     assert c.answers("a") == [code]
 

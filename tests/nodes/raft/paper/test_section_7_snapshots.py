@@ -281,20 +281,15 @@ def test_7_a_chunk_is_not_repeated_while_the_heartbeats_behind_it_are_on_their_w
     assert sum(isinstance(message, InstallSnapshot) for _, _, message in cluster.flight) == 1
 
 
-@pytest.mark.parametrize("earlier_release", [False, True])
-def test_7_an_item_that_is_larger_than_a_chunk_is_cut_if_the_follower_can_join_it(earlier_release):
+def test_7_an_item_that_is_larger_than_a_chunk_is_cut():
     cluster = behind()
     cluster.script("kill n2", f"request n0 c1:1 write key=large value={'v' * 2000}", "settle")
     write(cluster, 10)
     cluster.do("restart n2")
     sizes = []
     while cluster.core("n2").commit < cluster.core("n0").commit:
-        for at, (src, dst, message) in enumerate(cluster.flight):
-            if isinstance(message, InstallSnapshot):
-                sizes.append(len(message.piece.state))
-            elif isinstance(message, SnapshotArrived) and earlier_release:
-                cluster.flight[at] = src, dst, SnapshotArrived(message.term, message.index, message.number)
+        sizes += [len(m.piece.state) for _, _, m in cluster.flight if isinstance(m, InstallSnapshot)]
         cluster.hop()
-    assert max(sizes) > 2000 if earlier_release else max(sizes) <= 200
+    assert max(sizes) <= 200
     cluster.script("kill n2", "restart n2")
     assert cluster.core("n2").machine.dump() == cluster.core("n0").machine.dump()

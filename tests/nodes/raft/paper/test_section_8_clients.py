@@ -130,7 +130,7 @@ def test_8_a_leader_that_steps_down_leaves_no_client_without_an_answer():
     one.receive("n1", Appended(1, ok=True, index=1))
     one.request({"type": "write", "key": "x", "value": 1}, "c1", 1)
     one.request({"type": "read", "key": "x"}, "c2", 1)
-    one.receive("n2", Forward("c3", 1, {"type": "write", "key": "y", "value": 1}))
+    one.receive("n2", Forward("c3", 1, {"type": "write", "key": "y", "value": 1}, term=1))
     effects = one.receive("n1", Heartbeat(2, 0, 0))
     assert [r["code"] for r in replies(effects)] == [0, 11]
     assert [(m.client, m.reply["code"]) for m in messages(effects, Forwarded)] == [("c3", 0)]
