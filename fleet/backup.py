@@ -22,7 +22,6 @@ from fleet.records import AgentNote, AgentTask, Note, Task
 from fleet.requests import EXPORT_NOTES, FINISHED, NAME_MAX, Issue, Name, NewTask, State, without
 from nodes.gossip.validation import PEER_NESTED_MAX, unstorable
 from nodes.request_limits import BYTES_MAX
-from nodes.tcp import tls
 
 FORMAT = 2
 """adds keys and authors. A board without identities is written in format 1"""
@@ -79,7 +78,8 @@ class Backup(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     revision: Count
     """of the replicated state machine; no fencing token so far exceeds it"""
     settings: dict[Literal["voters", "replace_after_ms"], int] = {}
-    encryption: Literal["optional", "required"] = "optional"
+    encryption: Literal["optional", "required"] = "required"
+    """read only by 0.9.0, whose import otherwise makes TLS optional"""
     tasks: list[SavedTask] = []
     """the oldest first"""
     notes: list[SavedNote] = []
@@ -116,7 +116,7 @@ def assemble(strategy: str, revision: int, board: Rows, gossiped: Rows, settings
         datetime.now(UTC).replace(microsecond=0),
         revision,
         {name: settings[name] for name in ("voters", "replace_after_ms") if name in settings},
-        "required" if settings.get("requires_tls") else "optional",
+        "required",
         _repaired([task for _, task in sorted(tasks, key=lambda pair: pair[0])]),
         notes if strategy in WITHOUT_GOSSIP else [SavedNote(key, **record) for _, key, record in gossiped],
         [] if strategy in WITHOUT_GOSSIP else notes,
@@ -144,13 +144,8 @@ def fetch(fleet: Fleet) -> Backup:
     gossiped = [] if is_raft else _download(fleet, EXPORT_NOTES)[1]
     strategy = "hybrid" if topology else "raft" if is_raft else "gossip"
     if fleet.cluster.validators:
-        return assemble("bft", revision, board, [], {"requires_tls": True})
+        return assemble("bft", revision, board, [], {})
     settings = topology["settings"] if topology else {}
-    try:
-        settings["requires_tls"] = fleet.request(tls.REQUEST)["required"]
-    except Refused as e:
-        if e.code != NOT_SUPPORTED:
-            raise
     return assemble(strategy, revision, board, gossiped, settings)
 
 
@@ -167,8 +162,6 @@ def _download(fleet: Fleet, kind: str) -> tuple[int, list[Any]]:
             if page["version"] == first["version"]:
                 return first["version"], rows
         except Refused as e:
-            if e.code == NOT_SUPPORTED:
-                raise Refused(e.code, "a node runs an earlier release; upgrade it, or add --local") from e
             if e.code != PRECONDITION_FAILED:
                 raise
     raise Refused(PRECONDITION_FAILED, f"the leader changed during each of {ATTEMPTS} attempts; try again")

@@ -68,6 +68,7 @@ UNPROTECTED = (
 UPGRADE_S = 2.0
 """How long a request waits for members that have just started to agree on their version."""
 UPGRADE = "upgrade that node, then run `splitbrain fleet up --restart` on its machine"
+TOO_OLD = "a node runs a release before 0.9.0; upgrade the fleet to 0.9.0 first"
 FINISHED = ("done", *STOPPED)
 LIVE = ("alive", "suspect")
 """The states of the machines that gossip has not declared dead: this side of a partition."""
@@ -210,21 +211,13 @@ class AsyncFleet:
         try:
             return await self._acquire("claim", name, holder, wait_s, lease_s, confirm=confirm or None)
         except Refused as e:
-            if confirm and e.code == MALFORMED and "`confirm`" in e.text:  # a node of an earlier release
-                return await self.claim(name, holder=holder, wait_s=wait_s, lease_s=lease_s)
             if name is None and e.code == NOTHING_READY:
                 return None
             raise
 
     async def lock(self, name: str, *, holder: str, wait_s: float = 0.0, lease_s: float = LEASE_S) -> Claim:
         """Acquire a lock, which is unrelated to any task. Raises Refused if it is still held after ``wait_s``."""
-        if not await self._outdated():
-            return await self._acquire("lock", name, holder, wait_s, lease_s)
-        try:
-            await self.task(name)
-        except Refused:
-            return await self._acquire("claim", name, holder, wait_s, lease_s)
-        await self._require_upgrade("cannot take a lock with the same name as a task")
+        await self._require_upgrade("lock")
         return await self._acquire("lock", name, holder, wait_s, lease_s)
 
     async def _acquire(
@@ -549,14 +542,13 @@ class AsyncFleet:
         while True:
             size = min(PAGE_SIZE, limit - len(found))
             fields = {"state": state, "after": after, "place": place, "limit": size}
-            reply = await self._read_if_known("tasks", paged=True, brief=brief, **fields)
-            reply = reply or await self._send("tasks", **fields)
+            reply = await self._read_page("tasks", {"paged": True, "brief": brief}, **fields)
             found.update((task["name"], task) for task in reply["tasks"])
-            if len(found) >= limit or not reply.get("more", len(reply["tasks"]) == size):
+            if len(found) >= limit or not reply["more"]:
                 return reply | {"tasks": list(found.values())}
             last = reply["tasks"][-1]
             after = last["name"]
-            place = None if await self._outdated() else [last.get("priority", 0), last["added"]]
+            place = [last.get("priority", 0), last["added"]]
 
     async def task(self, name: str) -> dict[str, Any]:
         """Return one task, as in ``tasks``. Raises Refused if there is none.
@@ -568,20 +560,20 @@ class AsyncFleet:
     async def dependency_results(self, name: str) -> dict[str, Any]:
         """Return the result of each task that the task ``name`` directly depends on, by name."""
         rows: list[list[Any]] = []
-        while page := await self._read_if_known("task", name=name, results_after=rows[-1][0] if rows else ""):
+        while True:
+            page = await self._read_page("task", {"results_after": rows[-1][0] if rows else ""}, name=name)
             rows += page["results"]
             if not page.get("more"):
                 return {other: result for other, _, result in sorted(rows, key=lambda row: row[1])}
-        return {other: (await self.task(other))["result"] for other in (await self.task(name))["after"]}
 
     async def locks(self) -> list[dict[str, Any]]:
         """List the held locks, oldest first, each with ``name``, ``holder``, ``token`` and its age in ``seconds``."""
         found: list[dict[str, Any]] = []
-        while page := await self._read_if_known("locks", after_token=found[-1]["token"] if found else 0):
+        while True:
+            page = await self._read_page("locks", {"after_token": found[-1]["token"] if found else 0})
             found += page["locks"]
             if not page.get("more"):
                 return found
-        return list((await self._send("locks"))["locks"])
 
     async def since(self, revision: int, *, wait_s: float = 0.0, limit: int | None = None) -> Changes:
         """Return the changes made after ``revision``, in order. If there are none, wait up to ``wait_s`` for one."""
@@ -633,12 +625,7 @@ class AsyncFleet:
         """Return who may not know a version of the protocol, by default the second; "" if all members do."""
         if self._is_upgraded and not version:
             return ""
-        try:
-            names = (await self._send("outdated", version=version))["members"]
-        except Refused as e:
-            if e.code != NOT_SUPPORTED:
-                raise
-            names = ["a node"]
+        names = (await self._send("outdated", version=version))["members"]
         self._is_upgraded = not names
         return ", ".join(names)
 
@@ -650,7 +637,7 @@ class AsyncFleet:
             await self._sessions.sleep(UPGRADE_S / 20)
 
     async def _send_optional(self, kind: str, wait_s: float = 0.0, /, **fields: Any) -> Body | None:
-        """Send a request that not every strategy or release knows. Return None if the fleet does not."""
+        """Send a request that not every strategy knows. Return None if the fleet does not."""
         try:
             return await self._send(kind, wait_s, **fields)
         except Refused as e:
@@ -658,28 +645,26 @@ class AsyncFleet:
                 raise
             return None
 
-    async def _read_if_known(self, kind: str, /, **fields: Any) -> Body | None:
-        """Send a read with fields that 0.5.0 does not know. Return None if the fleet does not."""
+    async def _read_page(self, kind: str, paging: Body, /, **fields: Any) -> Body:
+        """Send a read with the fields ``paging``, which validators take only within another request."""
         if self.cluster.validators:  # see ``BoardLedger._enclosed_read``
-            reply = await self._send("outdated", read={"type": kind, **fields})
-            return None if reply["type"] == "outdated_ok" else reply
+            reply = await self._send("outdated", read={"type": kind, **paging, **fields})
+            if reply["type"] != "outdated_ok":
+                return reply
+            await self._send(kind, **fields)  # raises the reason, if the read is forbidden or invalid
+            raise Refused(NOT_SUPPORTED, TOO_OLD)
         try:
-            return await self._send(kind, **fields)
+            return await self._send(kind, **paging, **fields)
         except Refused as e:
-            if e.code != MALFORMED or "unknown field" not in e.text:
-                raise
-            return None
+            if e.code == MALFORMED and "unknown field" in e.text:
+                raise Refused(NOT_SUPPORTED, TOO_OLD) from e
+            raise
 
     async def _send_note(self, kind: str, consistent: bool, /, **fields: Any) -> Body:
-        try:
-            return await self._send(kind, consistent=consistent or None, **fields)
-        except Refused as e:
-            if e.code != MALFORMED or "`consistent`" not in e.text:
-                raise
-            raise Refused(NOT_SUPPORTED, f"consistent: a node runs an earlier release; {UPGRADE}") from e
+        return await self._send(kind, consistent=consistent or None, **fields)
 
     async def _send_new(self, kind: str, /, **fields: Any) -> Body:
-        """Send a request that the first release does not know."""
+        """Send a request of the protocol's second version."""
         await self._require_upgrade(kind)
         return await self._send(kind, **fields)
 

@@ -46,7 +46,7 @@ class Cluster:
         """how the names of this client's sessions must begin"""
         self.agent = identity.name if identity and identity.name != keyfile.OPERATOR else ""
         """the name of the identity, if that may change only its own tasks"""
-        self.fallback = ""
+        self.unnamed_key = ""
         """the path of the operator's key file, if the client uses that although nobody named it"""
 
 
@@ -70,7 +70,7 @@ def locate(address: str | None = None, key_file: str | None = None, identity: st
             own = read_identity(kept)
     found = Cluster(cluster.addresses, cluster.secret, own)
     if own and not path and not found.is_observer:
-        found.fallback = keyfile.operator_path(cluster.secret)
+        found.unnamed_key = keyfile.operator_path(cluster.secret)
     return found
 
 

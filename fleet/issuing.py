@@ -34,7 +34,7 @@ def key_ids(identity: Identity) -> tuple[str, str]:
 def new_operator(fleet_key: bytes, addresses: Iterable[str]) -> Identity:
     """Create the operator's key file where this user's commands find it."""
     seed = secrets.token_bytes(SEED_BYTES)
-    identity = Identity(OPERATOR, seed, addresses=tuple(addresses), named_only=True)
+    identity = Identity(OPERATOR, seed, addresses=tuple(addresses))
     save(identity, fleet_key, Path(operator_path(fleet_key)))
     return identity
 

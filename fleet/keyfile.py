@@ -29,8 +29,6 @@ class Identity(NamedTuple):
     chain: str = ""
     validators: Mapping[str, Any] = {}
     """under ``bft``: the public key and client address of each, by name"""
-    named_only: bool = False
-    """in the operator's file: whether workers and MCP servers use this key only if they are given it by name"""
 
     def __repr__(self) -> str:
         return f"<Identity {self.name}>"
@@ -52,6 +50,7 @@ class Identity(NamedTuple):
 
     def encode(self) -> bytes:
         fields = {"format": FORMAT, **self._asdict(), "seed": self.seed.hex(), "secret": self.secret.hex()}
+        fields["named_only"] = self.name == OPERATOR  # or workers of 0.9.0 would use this key unasked
         return json.dumps({name: value for name, value in fields.items() if value}, indent=2).encode() + b"\n"
 
 
@@ -66,8 +65,7 @@ def decode(data: bytes, path: str) -> Identity:
         validators = {name: {"key": str(v["key"]), "client": str(v["client"])} for name, v in listed.items()}
         addresses = tuple(map(str, fields["addresses"]))
         if len(seed) == SEED_BYTES and len(secret) == blake2b.MAX_KEY_SIZE and addresses:
-            named_only = bool(fields.get("named_only"))
-            return Identity(str(fields["name"]), seed, secret, addresses, chain, validators, named_only)
+            return Identity(str(fields["name"]), seed, secret, addresses, chain, validators)
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
         pass
     raise Refused(MALFORMED, f"{path}: expected a key file from `splitbrain fleet agents`")

@@ -6,7 +6,7 @@
 | `home.json` | which directory this is, to tell it from a copy (fleet/home.py) |
 | `stamp` | an empty file whose change time tells a backup that was restored in place |
 | `key` | the shared secret with which members and clients authenticate |
-| `n1/` | one local member's write-ahead log, console output, `process.json`, `roster.json` and `encryption.json` |
+| `n1/` | one local member's write-ahead log, console output, `process.json` and `roster.json` |
 | `observer.json`, `genesis.json`, `validator.json`, `cards` | the setup of a `bft` fleet (fleet/cli/bft.py) |
 | `earlier/` | the files of boards that a new one has replaced |
 | `workers/` | one file for each running `fleet work`, so that `fleet down --all` can stop it |
@@ -32,7 +32,7 @@ from msgspec.structs import replace
 
 from fleet import home
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown, is_disk_failure
+from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown, is_disk_failure
 from fleet.folder import FOLDER, FORMAT, OBSERVER
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
 from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
@@ -40,7 +40,6 @@ from nodes.daemon import POLL_S, Daemon, end, start, start_time
 from nodes.files import make_private, write_atomically
 from nodes.tcp.roster import Roster
 from nodes.tcp.settings import address
-from nodes.tcp.tls import REQUEST, Policy, write_policy
 from nodes.wal_files import SECTOR
 
 if TYPE_CHECKING:
@@ -410,7 +409,7 @@ class Local:
             *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--roster", "--node", name),
             *(*peers, "--bind", host, "--config", msgspec.json.encode(parameters).decode()),
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
-            *("--key-file", str(self.root / "key"), "--encrypt", "--data", "."),
+            *("--key-file", str(self.root / "key"), "--data", "."),
         ]
         # Drop SPLITBRAIN_* variables, which the child process would interpret as its own options.
         environment = {k: value for k, value in os.environ.items() if not k.startswith("SPLITBRAIN_")}
@@ -457,7 +456,6 @@ class Local:
         with self.client() as fleet:
             present = self.current_members(fleet)
             where = host_port(host, port or free_port(host))
-            self.adopt_encryption(name, fleet)
             self.start(name, where, present)
             # The leader gives a new member only a few election timeouts to catch up, so let it start first.
             self.await_listening(name)
@@ -474,17 +472,6 @@ class Local:
                 raise
             with suppress(Refused, Unknown, OSError):  # the node is a voter now, so the join must stand
                 self.save_members(self.current_members(fleet))
-
-    def adopt_encryption(self, name: str, fleet: Fleet) -> None:
-        """Let a new node accept unencrypted connections if its fleet still does, which may have nodes without TLS."""
-        try:
-            is_required = fleet.request(REQUEST)["required"]
-        except Refused as e:
-            if e.code != NOT_SUPPORTED:
-                raise
-            is_required = False
-        if not is_required:
-            write_policy(self.root / name, Policy())
 
     def remove(self, name: str) -> None:
         """Stop the member ``name`` and delete its data. Do nothing if it is not on this machine."""

@@ -34,7 +34,6 @@ from nodes.raft.configurations import Configuration
 from nodes.raft.messages import Beginning, HardState
 from nodes.raft.snapshots import Outgoing
 from nodes.sessions import Sessions
-from nodes.tcp.tls import POLICY, Policy, read_policy, write_policy
 from nodes.wal import Wal, WalCorruptError
 
 CLOCK_SKEW_S = 60
@@ -111,7 +110,7 @@ def _read_validator(directory: Path, process: Process) -> Stored:
     except ValueError as e:
         raise Refused(MALFORMED, str(e)) from e
     board = ledger.machine
-    backup = assemble("bft", board.changes.revision, _plain(board.rows()), [], {"requires_tls": True})
+    backup = assemble("bft", board.changes.revision, _plain(board.rows()), [], {})
     stored = Stored(backup, (1, ledger.height), list(process.first), process.first)
     if not has_gap(records, ledger):
         return stored
@@ -132,12 +131,8 @@ def _read_node(directory: Path, process: Process) -> Stored:
     if strategy != "raft":
         claims = (record for record in gossip if isinstance(record, Claim))
         peers |= process.first | {c.member: where for c in claims if (where := dict(c.tags).get(ADDRESS))}
-    try:
-        settings = process.config | {"requires_tls": read_policy(directory / POLICY).required}
-    except ValueError as e:
-        raise Refused(MALFORMED, str(e)) from e
     backup = assemble(
-        strategy, board.changes.revision, _plain(board.rows()), _plain(replica.rows()), settings
+        strategy, board.changes.revision, _plain(board.rows()), _plain(replica.rows()), process.config
     )
     voters = list(members.voters)
     if member.lacks_state:
@@ -190,7 +185,6 @@ def write(directory: Path, backup: Backup, revision: int, voters: dict[str, str]
                 wal.append([record])
             wal.sync()
             wal.mark_synced()
-        write_policy(files.path, Policy(changed=1, required=True))  # nodes pass on only one that was changed
         files.path.rename(directory)
 
 

@@ -13,13 +13,12 @@ from msgspec.structs import replace
 
 from fleet import evidence
 from fleet.client import LIVE, Fleet
-from fleet.errors import NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
+from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.local import members
 from fleet.ports import Addresses
 from fleet.session_rules import EVIDENCE
 from fleet.stuck import blockers
 from nodes.tcp.settings import address
-from nodes.tcp.tls import REQUEST
 
 HEALTH_TIMEOUT_S = 1.0
 REFRESH_S = 1.0
@@ -27,7 +26,6 @@ LISTED_MAX = 1000
 """Maximum number of tasks that are fetched per state."""
 RECENT_CHANGES = 1000
 """Number of recent changes that are searched for results rejected as late."""
-REQUIRED, OPTIONAL, NO_TLS = "required", "optional", "unsupported"
 
 
 class Work(msgspec.Struct, frozen=True):
@@ -132,8 +130,6 @@ class Overview(msgspec.Struct, frozen=True):
     locks: list[Lock] = []
     stuck: list[Stuck] = []
     hybrid: Topology | None = None
-    encryption: str = ""
-    """``REQUIRED``, ``OPTIONAL`` or ``NO_TLS`` on the node that was asked; empty if that is unknown"""
     rejected: dict[str, int] = {}
     """with identities: how many requests of each agent were denied"""
     chain: str = ""
@@ -156,15 +152,7 @@ def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
     """
     if fleet.cluster.validators:
         return _query_bft(fleet)
-    overview = _query(fleet, known)
-    if overview.trouble:
-        return overview
-    try:
-        return replace(overview, encryption=REQUIRED if fleet.request(REQUEST)["required"] else OPTIONAL)
-    except (Refused, Unknown) as e:
-        return replace(
-            overview, encryption=NO_TLS if isinstance(e, Refused) and e.code == NOT_SUPPORTED else ""
-        )
+    return _query(fleet, known)
 
 
 def _query(fleet: Fleet, known: Mapping[str, str]) -> Overview:
@@ -224,7 +212,7 @@ def _query_bft(fleet: Fleet) -> Overview:
         if e.code != UNREACHABLE:
             raise
         trouble = trouble or str(e)
-    overview = replace(overview, trouble=trouble, encryption=REQUIRED, chain=cluster.chain)
+    overview = replace(overview, trouble=trouble, chain=cluster.chain)
     return replace(overview, byzantine=byzantine, evidence=guilty)
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
+from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import parse_address
 from fleet.local import HYBRID, Local
 from fleet.overview import fetch_topology
@@ -137,11 +137,8 @@ def _latest(rosters: Iterable[Nodes]) -> Nodes:
 
 def _exchange(local: Local, client: str, nodes: Nodes, *, confirms: bool) -> Nodes | None:
     """Return the roster of the node at this client address; None if no node of this fleet responds there."""
-    with suppress(OSError, Unknown, msgspec.ValidationError):
-        try:
-            reply = _request(local, client, REQUEST, nodes=msgspec.to_builtins(nodes), confirms=confirms)
-        except Refused as e:
-            return {} if e.code == NOT_SUPPORTED else None  # an earlier release, which keeps no roster
+    with suppress(OSError, Refused, Unknown, msgspec.ValidationError):
+        reply = _request(local, client, REQUEST, nodes=msgspec.to_builtins(nodes), confirms=confirms)
         if not (nodes and reply.get("unconfirmed")):  # such a copy cannot vouch for a roster
             return msgspec.convert(reply["nodes"], dict[str, Entry])
     return None

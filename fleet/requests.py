@@ -128,11 +128,11 @@ class Tasks(Request, frozen=True):
     after: Name | None = None
     limit: Limit = 100
     place: tuple[Priority, Number] | None = None
-    """``priority`` and ``added`` of that task, in case it was edited or purged since. Not in the first release."""
+    """``priority`` and ``added`` of that task, in case it was edited or purged since."""
     paged: bool = False
-    """whether the page is also limited in bytes. The reply then says whether there may be ``more``. Since 0.6.0."""
+    """whether the page is also limited in bytes. The reply then says whether there may be ``more``."""
     brief: bool = False
-    """whether to shorten descriptions and results, and omit settings and finished dependencies. Since 0.6.0."""
+    """whether to shorten descriptions and results, and omit settings and finished dependencies."""
 
 
 class Task(Request, frozen=True):
@@ -140,14 +140,14 @@ class Task(Request, frozen=True):
 
     name: Name
     results_after: str | None = None
-    """asks instead for a page of its dependencies' results, by name, that follows this name. Since 0.6.0."""
+    """asks instead for a page of its dependencies' results, by name, that follows this name."""
 
 
 class Locks(Request, frozen=True):
     """A request for the locks that are currently held, oldest first."""
 
     after_token: Number | None = None
-    """asks for only one page of them, which follows this token. Since 0.6.0."""
+    """asks for only one page of them, which follows this token."""
 
 
 class Since(Request, frozen=True):
@@ -170,7 +170,7 @@ class Lock(Request, frozen=True):
 class Turn(Request, frozen=True):
     """A request that waits until the holder's ``claim``, or its ``lock``, would succeed, but acquires nothing.
 
-    So a client that dies while it waits gets nothing. Nodes of earlier releases reject it, and no log contains it.
+    So a client that dies while it waits gets nothing. No log contains it.
     """
 
     holder: Name

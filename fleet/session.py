@@ -89,9 +89,7 @@ class Session:
                 if code is None:
                     return reply
                 last_error = str(reply.get("text", ""))
-                # A node of an earlier release rejects the field without looking for an executed copy.
-                is_blind = code == MALFORMED and body["type"] == "put" and "`consistent`" in last_error
-                if code in UNCERTAIN or (may_have_happened and is_blind):
+                if code in UNCERTAIN:
                     may_have_happened = True
                 elif code != UNREACHABLE:
                     raise Refused(code, last_error, reply)

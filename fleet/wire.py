@@ -1,7 +1,6 @@
 """TCP connections from a client to a cluster member, using only the standard library.
 
-If the cluster has a key, both ends authenticate in a handshake, which runs inside TLS. If the member proves that it
-has no TLS, every frame carries a sequence number and a MAC instead (see nodes/tcp/seal.py). Without a key, data is
+If the cluster has a key, both ends authenticate in a handshake, which runs inside TLS. Without a key, data is
 sent unframed and unencrypted. A client with an identity uses its own secret, and then shows its credential.
 
 All I/O methods are coroutines. With the ``Blocking`` transport they never suspend, so synchronous code can run them
@@ -26,13 +25,9 @@ if TYPE_CHECKING:
 
 CLUSTER = "splitbrain"
 CONNECT_S = 2.0
-FRAME_MAX = 32 << 20
 READ_MAX = 1 << 18
 CHALLENGE_BYTES = 51
 TAG_BYTES = 16
-TLS_MARK = b"TLS\x01"
-RETRY_AFTER = (b"requires TLS", b"timed out")
-"""rejections of a handshake that the next attempt may not meet"""
 
 
 class Transport(Protocol):
@@ -136,54 +131,41 @@ class Wire:
         self._secret = identity.secret if identity else secret
         self._identity = identity
         self._tls: Tls | None = None
-        self._buffer = b""
-        self._sent = self._received = 0
 
     async def open(self, name: str, host: str, port: int) -> None:
         """Connect and authenticate as the client ``name``. Raises OSError, or Refused if the keys differ."""
         await self._transport.connect(host, port)
-        self._tls, self._buffer = None, b""
-        self._sent = self._received = 0
+        self._tls = None
         if self._secret:
-            self._tls = await self._start_tls()
-            if self._tls is None and self._identity:
-                raise Refused(NOT_ALLOWED, f"the node at {host}:{port} has no TLS, which identities need")
-            if self._tls is None:
-                await self._transport.connect(host, port)
-            await self._handshake(name, f"{host}:{port}")
+            self._tls = await self._start_tls(f"{host}:{port}")
+            await self._handshake(self._tls, name, f"{host}:{port}")
         if self._identity:
-            await self._send(self._identity.credential)
+            await self.write(self._identity.credential)
 
     async def write(self, data: bytes) -> None:
         if self._tls:
             data = self._tls.encrypt(_frame(data))
-        elif self._secret:
-            self._sent += 1
-            numbered = self._sent.to_bytes(8, "big") + data
-            data = _frame(numbered + self._tag(self._send_mac, numbered))
         await self._transport.write(data)
 
     async def read(self, timeout_s: float) -> bytes:
-        """Return the received payload, which is empty until a frame is complete. Raises OSError on EOF."""
+        """Return the received payload, which is empty until a TLS record is complete. Raises OSError on EOF."""
         data = await self._transport.read(timeout_s)
         if not data:
             raise ConnectionError("the connection was closed")
-        if self._tls:
-            return self._tls.decrypt(data)
-        return self._verify_frames(data) if self._secret else data
+        return self._tls.decrypt(data) if self._tls else data
 
     def close(self) -> None:
         self._transport.close()
 
-    async def _start_tls(self) -> Tls | None:
-        """Run the TLS handshake. Return None if the member responds in JSON, as those without TLS do."""
+    async def _start_tls(self, where: str) -> Tls:
+        """Run the TLS handshake. A member without TLS responds in JSON."""
         from fleet.tls import Tls  # noqa: PLC0415  slow to import, and `splitbrain-mcp` starts without it
 
         tls = Tls()
         await self._transport.write(tls.handshake(b""))
         data = await self._read_handshake()
         if data.startswith(b"{"):
-            return None
+            raise ConnectionError(f"{where} did not begin TLS; upgrade earlier releases to 0.9.0 first")
         while True:
             if output := tls.handshake(data):
                 await self._transport.write(output)
@@ -196,14 +178,10 @@ class Wire:
             return data
         raise ConnectionError("the connection was closed during the handshake")
 
-    async def _send(self, step: bytes) -> None:
-        await self._transport.write(self._tls.encrypt(_frame(step)) if self._tls else _frame(step))
-
-    async def _handshake(self, name: str, where: str) -> None:
-        """Run the mutual challenge-response handshake of nodes/tcp/seal.py and derive the session's MAC keys."""
+    async def _handshake(self, tls: Tls, name: str, where: str) -> None:
+        """Run the mutual challenge-response handshake of nodes/tcp/seal.py."""
         key = self._secret if self._identity else blake2b(self._secret, person=b"splitbrain-link").digest()
-        if self._tls:
-            key = blake2b(self._tls.certificate, key=key).digest()
+        key = blake2b(tls.certificate, key=key).digest()
         hello = (
             b"\x96"
             + _pack_str("hello")
@@ -213,15 +191,14 @@ class Wire:
             + _pack_str("")
             + _pack_bytes(os.urandom(16))
         )
-        await self._send(hello)
+        await self.write(hello)
         answer = b""
         while len(answer) < READ_MAX and (
             b"\n" not in answer if answer.startswith(b"{") else len(answer) < CHALLENGE_BYTES
         ):
-            data = await self._read_handshake()
-            answer += self._tls.decrypt(data) if self._tls else data
-        if answer.startswith(b"{") and any(words in answer for words in RETRY_AFTER):
-            raise ConnectionError("the TLS handshake was blocked or too slow")
+            answer += tls.decrypt(await self._read_handshake())
+        if answer.startswith(b"{") and b"timed out" in answer:
+            raise ConnectionError("the handshake was too slow")
         if len(answer) != CHALLENGE_BYTES:
             raise Refused(
                 NOT_ALLOWED,
@@ -229,48 +206,15 @@ class Wire:
             )
         nonce, tag = answer[-34:-18], answer[-TAG_BYTES:]
 
-        def derived(role: str, size: int = TAG_BYTES) -> bytes:
+        def derived(role: str) -> bytes:
             return blake2b(
-                b"\x93" + _pack_str(role) + hello + _pack_bytes(nonce), key=key, digest_size=size
+                b"\x93" + _pack_str(role) + hello + _pack_bytes(nonce), key=key, digest_size=TAG_BYTES
             ).digest()
 
         if not compare_digest(tag, derived("acceptor")):
-            relayed = ", or the connection is intercepted" if self._tls else ""
-            raise Refused(NOT_ALLOWED, f"wrong key: the node at {where} has a different key{relayed}")
-        if not self._tls and nonce.startswith(TLS_MARK):
-            raise ConnectionError("the node supports TLS, but something on the way blocks it")
-        await self._send(b"\x92" + _pack_str("proof") + _pack_bytes(derived("dialler")))
-        self._send_mac = blake2b(key=derived("session", 32), digest_size=TAG_BYTES)
-        self._receive_mac = blake2b(key=derived("answers", 32), digest_size=TAG_BYTES)
-
-    def _verify_frames(self, data: bytes) -> bytes:
-        """Buffer ``data`` and return the payloads of all complete frames, checking their order and MACs."""
-        data = self._buffer + data
-        at, payloads = 0, []
-        while len(data) - at >= 4:
-            length = int.from_bytes(data[at : at + 4], "big")
-            if length > FRAME_MAX:
-                raise ConnectionError("invalid frame length")
-            if at + 4 + length > len(data):
-                break
-            numbered, tag = (
-                data[at + 4 : at + 4 + length - TAG_BYTES],
-                data[at + 4 + length - TAG_BYTES : at + 4 + length],
-            )
-            at += 4 + length
-            self._received += 1
-            in_order = numbered[:8] == self._received.to_bytes(8, "big")
-            if not (in_order and compare_digest(tag, self._tag(self._receive_mac, numbered))):
-                raise ConnectionError("a response was altered in transit")
-            payloads.append(numbered[8:])
-        self._buffer = data[at:]
-        return b"".join(payloads)
-
-    @staticmethod
-    def _tag(keyed: blake2b, data: bytes) -> bytes:
-        keyed = keyed.copy()
-        keyed.update(data)
-        return keyed.digest()
+            why = "has a different key, or the connection is intercepted"
+            raise Refused(NOT_ALLOWED, f"wrong key: the node at {where} {why}")
+        await self.write(b"\x92" + _pack_str("proof") + _pack_bytes(derived("dialler")))
 
 
 def _frame(body: bytes) -> bytes:

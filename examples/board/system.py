@@ -40,10 +40,10 @@ def node(place: Any) -> list[str]:
     peers = ",".join(f"{name}={place.addresses[name]}:{PEER_PORT}" for name in place.groups["node"])
     system = "hybrid" if place.config.get("strategy") == "hybrid" else "fleet"
     return [
-        *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--guarded", "--node", place.name),
+        *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--node", place.name),
         *("--members", ",".join(place.groups["node"]), "--config", json.dumps(TIMEOUTS)),
         *("--peers", peers, "--bind", place.address, "--client-port", str(CLIENT_PORT)),
-        *("--key-file", key_file(place.folder), "--encrypt", "--data", str(place.folder)),
+        *("--key-file", key_file(place.folder), "--data", str(place.folder)),
     ]
 
 

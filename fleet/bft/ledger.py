@@ -45,7 +45,7 @@ EXPIRED = kernel.error(
 """Not definite: a copy may have been executed in time."""
 ENCLOSED_READS = ("task", "tasks", "locks")
 ENCLOSED_ONLY = frozenset({"paged", "brief", "results_after", "after_token"})
-"""the fields of reads that 0.5.0 rejects in a block: see ``BoardLedger._enclosed_read``"""
+"""the fields of reads that are invalid in a block: see ``BoardLedger._enclosed_read``"""
 
 
 class BoardLedger(Ledger):
@@ -170,8 +170,7 @@ class BoardLedger(Ledger):
     def _enclosed_read(self, body: Body) -> Body | None:
         """Return the reply to the ``read`` in a request of type ``outdated``; None if it is unknown or forbidden.
 
-        Clients send reads with new fields this way. A validator of an earlier release would reject a block with such
-        a read, but ignores this field and reaches the same state. Its reply makes the client send an older request.
+        Clients send paged reads this way, because the rules for a valid block are fixed, and reject those fields.
         """
         read = body.get("read")
         if body["type"] != OUTDATED or not isinstance(read, dict) or read.get("type") not in ENCLOSED_READS:

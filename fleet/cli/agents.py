@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import secrets
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from fleet.cli.status import board, columns, usage_errors
+from fleet.cli import removed
+from fleet.cli.status import board, columns
 from fleet.client import Fleet
 from fleet.errors import Refused
-from fleet.folder import FLEET_VARIABLE, find_project_dir, locate, read_identity
+from fleet.folder import locate, read_identity
 from fleet.issuing import key_id, key_ids, new_operator, save
 from fleet.keyfile import SEED_BYTES, Identity, operator_path
 from fleet.ports import host_port
@@ -29,7 +29,7 @@ def commands() -> typer.Typer:
     group.command("issue", help="Write a key file for an agent, or update the addresses in its file.")(issue)
     group.command("revoke", help="Revoke an agent's key, and end its leases.")(revoke)
     group.command("list", help="List the agents, with the number of their rejected requests.")(list_agents)
-    group.command("fallback", help="Set whether workers and MCP servers fall back to your key.")(fallback)
+    removed.register(group, "agents fallback")
     return group
 
 
@@ -48,24 +48,6 @@ def enable() -> int:
             raise
     say(f"identities are on; keep a copy of the operator's key{f', {path}' if path.exists() else ''}")
     say("next, for each agent: splitbrain fleet agents issue NAME FILE")
-    return OK
-
-
-def fallback(
-    setting: Annotated[
-        str, typer.Argument(help="`on`: without --identity, they act as the operator.", metavar="on|off")
-    ],
-) -> int:
-    if setting not in ("on", "off"):
-        raise UsageError(f"fleet agents fallback: expected on or off, got {setting!r:.80}")
-    with usage_errors("agents fallback"):
-        secret = locate(os.environ.get(FLEET_VARIABLE) or find_project_dir()).secret
-        path = Path(operator_path(secret))
-        if not path.exists():
-            raise UsageError(f"fleet agents fallback: this user has no operator's key for the board ({path})")
-        save(read_identity(str(path))._replace(named_only=setting == "off"), secret, path)
-    then = "need --identity" if setting == "off" else "act as the operator unless they get --identity"
-    say(f"workers and MCP servers that this user starts from now on {then}")
     return OK
 
 

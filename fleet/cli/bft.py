@@ -69,7 +69,7 @@ class Genesis(msgspec.Struct, forbid_unknown_fields=True):
         clients = {n: Addresses.of(peer).client for n, peer in self.listed(1).items()}
         validators = {n: {"key": key, "client": clients[n]} for n, key in self.listed(0).items()}
         identity = Identity(name, bytes.fromhex(private), b"", (*clients.values(),), self.chain, validators)
-        issuing.save(identity._replace(named_only=name == OPERATOR), self.secret.encode(), path)
+        issuing.save(identity, self.secret.encode(), path)
 
 
 def set_up(local: Local, size: int, host: str, port: int, cards: list[str], file: Path | None) -> bool:

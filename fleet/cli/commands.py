@@ -17,8 +17,7 @@ import typer
 
 from fleet import peers
 from fleet.agent import AGENT_VARIABLE
-from fleet.cli import agents, backup, tasks
-from fleet.cli.encryption import encryption
+from fleet.cli import agents, backup, removed, tasks
 from fleet.cli.interrupts import repeating_lost_interrupts
 from fleet.cli.lock import lock, unlock
 from fleet.cli.service import down
@@ -56,7 +55,7 @@ def register(app: typer.Typer) -> None:
     group.command("work", help="Claim tasks and run a command for each.")(work)
     group.command("status", help="Show tasks, locks, late results and nodes.")(status)
     group.command("replace", help="Replace a Raft node with a new one on this machine.")(replace)
-    group.command("encryption", help="Show or set whether the nodes require encryption.")(encryption)
+    removed.register(group, "encryption")
     group.command("export", help="Write a consistent copy of the board to a file.")(backup.export)
     group.command("import", help="Start a new board from an exported file.")(backup.import_)
     group.command("recover", help="After a lost majority, start a new board from this machine.")(

@@ -78,9 +78,8 @@ def join(local: Local, seed: Topology, secret: str, where: str) -> None:
     name = unique_name(*seed.machines)
     local.create(secret)
     local.save_members({seed.node: seed_address}, HYBRID)
-    with local.client(JOIN_S) as fleet:
-        local.adopt_encryption(name, fleet)
-        if seed.identities:  # nobody has admitted the first voter of an imported board yet
+    if seed.identities:  # nobody has admitted the first voter of an imported board yet
+        with local.client(JOIN_S) as fleet:
             fleet.request("admit", machines=[name, *seed.voters])
     local.start(name, where, {seed.node: seed_address}, HYBRID, seed.settings)
     local.await_ready()

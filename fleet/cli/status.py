@@ -24,9 +24,6 @@ from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
 from fleet.overview import LISTED_MAX as FETCHED_MAX
 from fleet.overview import (
-    NO_TLS,
-    OPTIONAL,
-    REQUIRED,
     Overview,
     Topology,
     fetch_overview,
@@ -51,11 +48,6 @@ REMEDIES = (
     "if nodes are only stopped, run `splitbrain fleet up` on their machines",
     "if a majority of Raft's voters is lost for good, or all of them were moved, see `splitbrain fleet recover`",
 )
-UNENCRYPTED = {
-    REQUIRED: "rejected",
-    OPTIONAL: "accepted from earlier releases; to reject them: splitbrain fleet encryption required",
-    NO_TLS: "accepted; this node has no TLS until you run: splitbrain fleet up --restart",
-}
 
 
 def status(
@@ -236,8 +228,6 @@ def lines(overview: Overview) -> list[str]:
     """Format an overview as lines of text."""
     remedies = REMEDIES[:1] if overview.chain else REMEDIES
     output = [f"NOT SERVING: {overview.trouble}", *remedies] if overview.trouble else _board_lines(overview)
-    if overview.encryption:
-        output += ["", f"unencrypted connections: {UNENCRYPTED[overview.encryption]}"]
     if overview.hybrid is not None:
         return [*output, "", *_hybrid_lines(overview.hybrid)]
     width = 5 if overview.chain else 4

@@ -34,11 +34,11 @@ class _Answer(msgspec.Struct):
 
 
 async def _connect(member: Address) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, Channel]:
-    """Connect with TLS if the node has it. The handshake that follows shows whether somebody has blocked it."""
+    """Connect with TLS if the node has it. One that has it rejects a connection without."""
     try:
         reader, writer = await asyncio.open_connection(*member, ssl=dialling_context())
     except (ssl.SSLError, ConnectionResetError):
-        return *await asyncio.open_connection(*member), Channel(supports_tls=True)
+        return *await asyncio.open_connection(*member), Channel()
     return reader, writer, Channel(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
 
 

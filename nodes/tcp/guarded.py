@@ -63,7 +63,7 @@ class GuardedConnection(Connection):
         except RefusedError as e:
             self._refuse(str(e))
         except FrameError:
-            if self._step == self._hello and data.startswith(CLIENT_HELLO):  # the client will try without TLS
+            if self._step == self._hello and data.startswith(CLIENT_HELLO):  # ask.py then tries without TLS
                 self._hang_up("this node runs without TLS")
             else:
                 self._refuse("this port serves only clients that authenticate with the cluster's key")

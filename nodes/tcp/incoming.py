@@ -33,10 +33,8 @@ class Receiver(Protocol):
 class InboundLinks:
     """The set of inbound peer connections: one authenticated link per peer, plus those still in the handshake."""
 
-    def __init__(self, receiver: Receiver, signed: Callable[[str], None] = lambda _: None) -> None:
+    def __init__(self, receiver: Receiver) -> None:
         self.receiver = receiver
-        self.signed = signed
-        """is called with the name of a peer that has proved its own key"""
         self.strangers: set[Incoming] = set()
         self.links: dict[str, Incoming] = {}
 
@@ -116,8 +114,6 @@ class Incoming(ReadingProtocol):
         self._inbound.links[src] = self
         if older is not None:
             older.abort()
-        if self._acceptor.signed:
-            self._inbound.signed(src)
         self._receiver.metrics.accepted += 1
         self._parser.limit = FRAME_MAX
         self._counters = self._receiver.metrics.link(src)

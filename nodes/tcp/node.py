@@ -41,7 +41,6 @@ from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tcp import tls
 from nodes.tcp.clients import Connection
 from nodes.tcp.guarded import GuardedConnection
-from nodes.tcp.identity import UnsignedPeers
 from nodes.tcp.incoming import InboundLinks
 from nodes.tcp.listener import CLIENT, METRICS, PEER, Listener, raise_descriptor_limit
 from nodes.tcp.log import Log
@@ -59,8 +58,10 @@ POLL_S = 0.005
 WATCH_S = 1.0
 FALLBACK_DIALS = 4
 """one in this many dials to a peer that has moved ignores the roster, which may have missed a later move"""
+ENCRYPTION, POLICY_NOTICE = "splitbrain_encryption", b"\xc1"
+"""0.9.0 can make TLS optional. Its clients ask for that setting, and its nodes pass it on after this byte"""
 OWN_REQUESTS = frozenset(
-    {"init", "splitbrain_clock", "splitbrain_disk", "splitbrain_lie", tls.REQUEST, REQUEST}
+    {"init", "splitbrain_clock", "splitbrain_disk", "splitbrain_lie", ENCRYPTION, REQUEST}
 )
 """requests that the node serves without the core"""
 
@@ -94,8 +95,7 @@ class Node:
         self._incarnation = os.urandom(4).hex()
         self._connections: set[Connection] = set()
         self._touched: dict[Connection, None] = {}
-        self._inbound = InboundLinks(self, self._signed)
-        self._unsigned: UnsignedPeers | None = None
+        self._inbound = InboundLinks(self)
         self._tls: tls.Encryption | None = None
         self._client_tls: tls.Encryption | None = None
         self._servers: list[Listener] = []
@@ -110,14 +110,10 @@ class Node:
         """Recover, listen, start the core and dial peers. Raises one-line CannotOpenError, OSError, ValueError."""
         config = self.config
         directory = self._directory
-        earlier = (directory / "wal").exists()
         if config.roster:
             self._roster = Roster.read(directory)
             if self._roster.outdated:
                 raise ValueError(f"the data directory is an outdated copy: {self._roster.outdated}")
-        # Before the log exists, or a crash would leave what looks like an earlier release's directory.
-        if config.encrypt and not earlier and not (directory / tls.POLICY).exists():
-            tls.write_policy(directory, tls.Policy(required=True))
         self._host, recovered = open_host(
             self._settings,
             config.node,
@@ -132,20 +128,14 @@ class Node:
             failed=self._failed,
             synced=self.metrics.synced,
         )
-        if self._host.identity is not None:
-            self._unsigned = UnsignedPeers(directory, config.peers, config.unsigned_peers, earlier=earlier)
-            if unsigned := list(self._unsigned):
-                self.log.warning("unsigned_links_accepted", peers=unsigned)
         if config.roster:  # first, because whoever sees the ports open reads the roster
             self._roster.begin(config.node, config.addresses[config.node])
             self._roster.save(directory)
         self._distrusts = self._host.identity is not None and not self._settings.power
         if config.encrypt:
-            self._tls = self._client_tls = tls.Encryption(None, directory, self.log)
-            if (self._distrusts and config.is_encryption_explicit) or config.tls is not None:
-                self._tls.policy = tls.Policy(required=True)
+            self._tls = self._client_tls = tls.Encryption(None, self.log)
         if config.tls is not None:
-            self._tls = tls.Encryption(config.tls, directory, self.log)
+            self._tls = tls.Encryption(config.tls, self.log)
         self._listen()
         for peer in config.peers:
             self._link(peer)
@@ -277,29 +267,13 @@ class Node:
     def _peer(self) -> ReadingProtocol:
         return self._inbound() if self._tls is None else tls.Layer(self._tls, self._inbound())
 
-    def _adopt(self, policy: tls.Policy) -> None:
-        """Enforce an encryption policy and pass it on, unless it is outdated."""
-        try:
-            if self._tls is not None and not self._distrusts and self._tls.adopt(policy):
-                for link in self._links.values():
-                    link.announce()
-        except OSError as e:
-            self._failed(e)
-
     def acceptor(self) -> Acceptor:
         c = self.config
         # If membership can change, accept any peer that has the key: it may be a member that we do not know of
         # yet.
         members = None if self._settings.joins else frozenset(c.peers)
         nonce = os.urandom(NONCE_BYTES)
-        return Acceptor(c.key, c.cluster, c.node, members, nonce, self._host.identity, self._unsigned or ())
-
-    def _signed(self, peer: str) -> None:
-        assert self._unsigned is not None
-        try:
-            self._unsigned.signed(peer)
-        except OSError as e:
-            self._failed(e)
+        return Acceptor(c.key, c.cluster, c.node, members, nonce, self._host.identity)
 
     def _link(self, peer: str) -> Outgoing:
         """Create the outgoing link to a peer.
@@ -335,9 +309,7 @@ class Node:
         return lambda nonce: Dialler(c.key, c.cluster, c.node, peer, nonce, self._host.identity)
 
     def received(self, src: str, payload: bytes) -> None:
-        if payload.startswith(tls.NOTICE):
-            self._adopt(msgspec.json.decode(payload[1:], type=tls.Policy))
-        elif not self._roster.unconfirmed:
+        if not (self._roster.unconfirmed or payload.startswith(POLICY_NOTICE)):
             self._arrived(Receive(src, self._decode(payload)))
 
     def _send(self, effect: Send) -> None:
@@ -418,14 +390,16 @@ class Node:
         kind = body["type"]
         if self._distrusts:
             return error(NOT_SUPPORTED, f"a validator does not serve {kind}")
-        if connection.identity and body != {"type": tls.REQUEST}:
+        if connection.identity and body != {"type": ENCRYPTION}:
             return error(ABORT, f"{kind} needs the cluster's key")
         if kind == "init":
             return self._init(client, msg_id, body, connection)
         if kind == REQUEST:
             return self._exchange(body)
-        if kind == tls.REQUEST:
-            return self._encryption(body.get("required"))
+        if kind == ENCRYPTION:
+            if self._client_tls is None or body.get("required") is False:
+                return error(NOT_SUPPORTED, f"{kind}: a node requires TLS unless it starts with --no-encrypt")
+            return {"type": f"{kind}_ok", "required": True, "unencrypted": 0}
         raw = msgspec.Raw(msgspec.json.encode({**body, "msg_id": msg_id}))
         if kind == "splitbrain_clock":
             return set_clock(self.clock, raw, self._host.rearm)
@@ -457,17 +431,6 @@ class Node:
             self._save_roster()
         fields = {"nodes": msgspec.to_builtins(roster.nodes | known), "unconfirmed": roster.unconfirmed}
         return {"type": f"{REQUEST}_ok", "node": name, **fields}
-
-    def _encryption(self, required: object) -> Body:
-        """Handle ``splitbrain_encryption``: report the policy, after setting it if the request has ``required``."""
-        if self._tls is None or self.config.tls is not None:
-            return error(NOT_SUPPORTED, f"{tls.REQUEST} is not served with --no-encrypt or --tls-cert")
-        if not isinstance(required, bool | None):
-            return error(MALFORMED_REQUEST, f"{tls.REQUEST}: expected required to be true or false")
-        if required is not None:
-            self._adopt(self._tls.successor(required=required))
-        count = sum(not layer.is_closing() for layer in self._tls.unencrypted)
-        return {"type": f"{tls.REQUEST}_ok", "required": self._tls.policy.required, "unencrypted": count}
 
     def _init(self, client: str, msg_id: int, body: Body, connection: Connection) -> Body | None:
         """Handle Maelstrom's ``init``, whose node ids must match this node's configuration."""
@@ -517,8 +480,6 @@ class Node:
             "log_bytes": self._host.log_bytes,
             **self._host.counts,
         }
-        if self._unsigned is not None:
-            fields["unsigned_peers"] = list(self._unsigned)
         return document(503 if self._draining or why else 200, fields)
 
 

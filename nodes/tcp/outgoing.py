@@ -14,15 +14,13 @@ from collections import deque
 from collections.abc import Callable
 from typing import cast
 
-import msgspec
-
 from nodes.tcp.frames import FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import LinkCounters
 from nodes.tcp.reading import ReadingProtocol
-from nodes.tcp.seal import HANDSHAKE_MAX, NONCE_BYTES, PAYLOAD_MAX, Dialler, RefusedError, Sealer
+from nodes.tcp.seal import HANDSHAKE_MAX, NEEDS_TLS, NONCE_BYTES, PAYLOAD_MAX, Dialler, RefusedError, Sealer
 from nodes.tcp.settings import Address
-from nodes.tcp.tls import NOTICE, Encryption, Layer
+from nodes.tcp.tls import Encryption, Layer
 
 QUEUE_BYTES_MAX = 8 << 20
 """while this many bytes wait for a peer, further messages are lost. The largest message does not count, or it would
@@ -109,17 +107,6 @@ class Outgoing:
         self._counters.queue_frames = len(self._queue)
         self._counters.queue_bytes = self._queue_bytes
 
-    def announce(self) -> None:
-        """Tell the peer of the encryption policy, if one was ever set. Unencrypted links lead to earlier releases."""
-        wire, tls = self._wire, self._tls
-        if (
-            wire is not None
-            and tls is not None
-            and tls.policy.changed
-            and wire.transport not in tls.unencrypted
-        ):
-            wire.transport.write(wire.sealer.seal(NOTICE + msgspec.json.encode(tls.policy)))
-
     @property
     def idle(self) -> bool:
         """Whether all queued data have been sent, or there is no connection."""
@@ -159,28 +146,25 @@ class Outgoing:
             self._log.info("link_up", peer=self.peer)
             if not wire.ended.done():
                 self._wire = wire
-            self.announce()
             self.flush()
             await wire.ended
             self._log.info("link_down", peer=self.peer)
 
     async def _dial(self) -> _Wire:
+        """Connect and authenticate."""
         self._counters.dials += 1
-        return await self._connect(self._address())
-
-    async def _connect(self, where: Address, *, plain: bool = False) -> _Wire:
-        """Connect and authenticate. If the peer hangs up on TLS, as earlier releases do, try without if allowed."""
+        where = self._address()
         wire, tls = _Wire(self, self._make_dialler(os.urandom(NONCE_BYTES))), self._tls
-        layer = Layer(tls, wire, self.peer, plain=plain) if tls is not None else None
+        layer = Layer(tls, wire, self.peer) if tls is not None else None
         async with asyncio.timeout(DIAL_S):
             await asyncio.get_running_loop().create_connection(lambda: layer or wire, *where)
         try:
             async with asyncio.timeout(DIAL_S if layer is None else 2 * DIAL_S):
                 await wire.ready
-        except ConnectionError:
-            if tls is None or layer is None or layer.encrypted or plain or tls.policy.required:
+        except ConnectionError as e:
+            if layer is None or layer.encrypted:
                 raise
-            return await self._connect(where, plain=True)
+            raise ConnectionError(f"the peer hung up before TLS began; if it has no TLS, {NEEDS_TLS}") from e
         except BaseException:
             wire.transport.abort()
             raise

@@ -19,15 +19,12 @@ a signature (identity.py).
 On peer links only the dialler sends frames. On client connections the acceptor also sends, using a separate key.
 
 Encryption is the job of TLS (tls.py). If the acceptor's certificate is self-signed, each end mixes it into the
-cluster key, so the tags do not fit if a relay shows another certificate (channel binding). On an unencrypted
-connection, such an acceptor begins its nonce with ``TLS_MARK``. A dialler that has fallen back from TLS then sees
-that somebody blocked it.
+cluster key, so the tags do not fit if a relay shows another certificate (channel binding).
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Container
 from hashlib import blake2b
 from hmac import compare_digest
 from typing import NamedTuple, TypeAlias, TypeVar
@@ -46,7 +43,7 @@ WINDOW = 1024
 """a frame that arrives this many frames after its turn, or more, is taken for a replay"""
 HANDSHAKE_MAX = 4096
 """the longest frame, in bytes, that an end takes before the other one has proved who it is"""
-TLS_MARK = b"TLS\x01"
+NEEDS_TLS = "start nodes of 0.9.0 with --encrypt, and upgrade earlier nodes and clients to 0.9.0 first"
 
 _SEQUENCE = struct.Struct(">Q")
 _OVERHEAD = _SEQUENCE.size + TAG_BYTES
@@ -91,14 +88,13 @@ class Channel(NamedTuple):
 
     certificate: bytes = b""
     """the acceptor's self-signed certificate, if the connection is encrypted with one"""
-    supports_tls: bool = False
-    requires_tls: bool = False
-    """these two describe this end of an unencrypted connection"""
+    lacks_tls: bool = False
+    """whether the connection is unencrypted although this end requires TLS"""
 
     def bind(self, key: bytes) -> bytes:
         """Return the key for a handshake on this connection. Raises RefusedError."""
-        if self.requires_tls:
-            raise RefusedError("this node requires TLS; upgrade to Splitbrain 0.5.0 or later")
+        if self.lacks_tls:
+            raise RefusedError(f"this node requires TLS; {NEEDS_TLS}")
         return blake2b(self.certificate, key=key).digest() if self.certificate else key
 
 
@@ -151,8 +147,6 @@ class Dialler:
         if not compare_digest(challenge.tag, _tag(key, "acceptor", self._hello, challenge.nonce)):
             relayed = ", or the connection is intercepted" if channel.certificate else ""
             raise RefusedError(f"wrong key: {dst} does not hold the key of this cluster{relayed}")
-        if channel.supports_tls and challenge.nonce.startswith(TLS_MARK):
-            raise RefusedError(f"{dst} supports TLS, but something on the way blocks it")
         tag = _tag(key, "dialler", self._hello, challenge.nonce)
         proof = Proof(tag)
         self._answers_key = _tag(key, "answers", self._hello, challenge.nonce, 32)
@@ -170,7 +164,7 @@ class Dialler:
 
 class Acceptor:
     """The accepting side of the handshake. ``members`` lists the allowed peer names; None allows anyone with the
-    key. With an ``identity``, all peers but those in ``unsigned`` must also sign with their own keys.
+    key. With an ``identity``, peers must also sign with their own keys.
     """
 
     def __init__(
@@ -181,7 +175,6 @@ class Acceptor:
         members: frozenset[str] | None,
         nonce: bytes,
         identity: Identity | None = None,
-        unsigned: Container[str] = (),
     ) -> None:
         self._key = key
         self._cluster = cluster
@@ -189,12 +182,9 @@ class Acceptor:
         self._members = members
         self._nonce = nonce
         self._identity = identity
-        self._unsigned = unsigned
         self._hello: Hello | None = None
         self._challenge: Challenge
         self._exchange: Exchange | None = None
-        self.signed = False
-        """whether the peer that was admitted has proved its own key"""
 
     def challenge(self, body: bytes, channel: Channel | None = None) -> bytes:
         """Answer a Hello. Raises RefusedError."""
@@ -202,8 +192,6 @@ class Acceptor:
         if not self._node and (fingerprint := identity_of(hello.src)):  # only on the client port
             self._key = blake2b(fingerprint.encode(), key=self._key, person=b"identity").digest()
         self._key = channel.bind(self._key)
-        if channel.supports_tls:
-            self._nonce = TLS_MARK + self._nonce[len(TLS_MARK) :]
         if hello.version != VERSION:
             raise RefusedError(
                 f"the peer uses protocol version {hello.version}, but this node uses version {VERSION}"
@@ -240,10 +228,8 @@ class Acceptor:
         if self._identity is None or self._exchange is None:
             return self._key
         if proof.share is None or proof.signature is None:
-            if hello.src in self._unsigned:
-                return self._key
             raise RefusedError(
-                f"{hello.src} did not sign the handshake; if it runs an earlier release, list it in --unsigned-peers"
+                f"{hello.src} did not sign the handshake; upgrade earlier releases to 0.9.0 first"
             )
         if not self._identity.is_link_of(
             hello.src, proof.signature, _signed(hello, self._challenge, proof.share)
@@ -251,7 +237,6 @@ class Acceptor:
             raise RefusedError(
                 f"wrong signature: the connecting peer does not hold the signing key of {hello.src}"
             )
-        self.signed = True
         return _link_key(self._key, self._exchange, proof.share)
 
     def sealer(self) -> Sealer:

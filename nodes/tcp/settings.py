@@ -70,10 +70,6 @@ class TcpConfig(msgspec.Struct, frozen=True):
     """the address at which other nodes dial this one; None if this node does not know it"""
     encrypt: bool = True
     """whether the node makes its own certificate: for clients, and for peers unless it has ``tls``"""
-    is_encryption_explicit: bool = False
-    """whether the command line asks for that. A validator then requires TLS whatever its data directory says"""
-    unsigned_peers: tuple[str, ...] = ()
-    """peers that may dial without proving their signing keys"""
     seeds: tuple[str, ...] = ()
     """the peers through which this node joins; their addresses count only until the cluster reports others"""
     roster: bool = False
@@ -120,7 +116,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     tcp.add_argument("--peer-port", type=port, help="port for peers; default: this node's port in --peers")
     tcp.add_argument("--client-port", type=port, default=0, help="port for clients; 0 picks a free port")
-    # Clients always authenticate. The harness passes this to every version, because earlier ones need it.
+    # Clients always authenticate. The harness passes this to every version, because 0.9.0 needs it.
     tcp.add_argument("--guarded", action="store_true", help=argparse.SUPPRESS)
     tcp.add_argument(
         "--roster",
@@ -158,11 +154,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="certificate for mutual TLS between peers")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
     tcp.add_argument("--tls-ca", type=Path, metavar="FILE")
-    tcp.add_argument(
-        "--unsigned-peers",
-        metavar="n0,n1,...",
-        help="peers that run an earlier release and do not sign their handshakes (Tendermint only)",
-    )
+    tcp.add_argument("--unsigned-peers", help=argparse.SUPPRESS)
     tcp.add_argument(
         "--drain-s", type=float, default=2.0, help="seconds allowed for finishing requests after SIGTERM"
     )
@@ -232,9 +224,10 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         )
     if given.roster and not (own and own[1]):
         raise ValueError(f"--roster needs this node's address; add {given.node}=HOST:PORT to --peers")
-    unsigned = tuple(filter(None, (given.unsigned_peers or "").split(",")))
-    if unknown := sorted(set(unsigned) - set(known)):
-        raise ValueError(f"--unsigned-peers: {unknown[0]} is not in --peers")
+    if given.unsigned_peers is not None:
+        raise ValueError(
+            "--unsigned-peers was removed; upgrade those peers to 0.9.0 first, and drop the flag"
+        )
     tls = _tls(given)
     secret = read_secret(given.key_file, environment)
     return TcpConfig(
@@ -255,8 +248,6 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         spares=tuple(name for name in known if name not in members),
         own=own,
         encrypt=not given.replays if given.encrypt is None else given.encrypt,
-        is_encryption_explicit=bool(given.encrypt),
-        unsigned_peers=unsigned,
         seeds=tuple(seeds),
         roster=given.roster,
     )

@@ -1,97 +1,44 @@
 """TLS for a node's connections, with certificates from an authority or with one that the node makes itself.
 
 Nobody verifies a self-signed certificate. Instead, the handshake of seal.py runs inside TLS and binds it to the
-cluster's key. A new node requires TLS. One whose data directory is from an earlier release may have peers and clients
-without TLS, so it also allows unencrypted connections until its ``Policy`` requires encryption.
+cluster's key.
 
-``Layer`` replaces asyncio's TLS, which cannot serve both kinds of connection on one port, takes 256 KiB for each,
-and costs more per message.
+``Layer`` replaces asyncio's TLS, which takes 256 KiB for each connection, costs more per message, and cannot tell a
+client without TLS why it is rejected.
 """
 
 from __future__ import annotations
 
 import asyncio
 import ssl
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
-from pathlib import Path
-from typing import Annotated, Any, cast
+from typing import Any, cast
 
-import msgspec
-
-from nodes.files import in_memory, make_directory, write_atomically
+from nodes.files import in_memory
 from nodes.tcp.log import Log
 from nodes.tcp.reading import ReadingProtocol
 from nodes.tcp.seal import Channel
 from nodes.tcp.settings import Tls
 
-REQUEST = "splitbrain_encryption"
-POLICY = "encryption.json"
-FORMAT = 1
-NOTICE = b"\xc1"
-"""precedes a ``Policy`` on a peer link; no message begins with this byte, which MessagePack does not use"""
 CLIENT_HELLO = b"\x16"
 """the first byte of a TLS connection; that of an unencrypted one is 0"""
 RECORD_MAX = 1 << 14
 
 
-class Policy(msgspec.Struct, frozen=True, order=True):
-    """Whether a cluster requires encryption. Nodes pass it on, and the one that was ``changed`` last (in ms) wins."""
-
-    changed: Annotated[int, msgspec.Meta(ge=0, lt=1 << 53)] = 0
-    required: bool = False
-    format: int = FORMAT
-
-
 class Encryption:
-    """A node's certificate and policy. Without ``files``, it makes a certificate. Raises OSError or ValueError."""
+    """A node's certificate. Without ``files``, it makes one. Raises OSError or ValueError."""
 
-    def __init__(self, files: Tls | None, directory: Path, log: Log) -> None:
+    def __init__(self, files: Tls | None, log: Log) -> None:
         self.log = log
-        self.unencrypted: set[asyncio.Transport] = set()
-        self._directory = directory
         self.certificate = b""
         """the self-signed certificate; empty if the node has one from an authority"""
         if files is None:
             self.certificate, self.accepting, self.dialling = _self_signed()
-            self.policy = read_policy(directory / POLICY)
         else:
             self.accepting = files.context(ssl.Purpose.CLIENT_AUTH)
             self.dialling = files.context(ssl.Purpose.SERVER_AUTH)
-            self.policy = Policy(required=True)
-
-    def successor(self, *, required: bool) -> Policy:
-        """Return a policy that supersedes the current one, even if the clock is behind."""
-        return Policy(max(time.time_ns() // 1_000_000, self.policy.changed + 1), required)
-
-    def adopt(self, policy: Policy) -> bool:
-        """Store and enforce a policy unless it is outdated. Return whether it was new. Raises OSError."""
-        if policy <= self.policy:
-            return False
-        write_policy(self._directory, policy)
-        self.policy = policy
-        self.log.info("encryption", required=policy.required)
-        for layer in list(self.unencrypted) if policy.required else ():
-            layer.abort()
-        return True
-
-
-def write_policy(directory: Path, policy: Policy) -> None:
-    """Store a policy in a node's data directory, which need not exist yet. Raises OSError."""
-    make_directory(directory)
-    write_atomically(directory / POLICY, msgspec.json.encode(policy) + b"\n")
-
-
-def read_policy(path: Path) -> Policy:
-    try:
-        policy = msgspec.json.decode(path.read_bytes(), type=Policy) if path.exists() else Policy()
-    except msgspec.MsgspecError as e:
-        raise ValueError(f"{path}: {e}") from e
-    if policy.format != FORMAT:
-        raise ValueError(f"{path} is in format {policy.format}; this version reads format {FORMAT}")
-    return policy
 
 
 def _self_signed() -> tuple[bytes, ssl.SSLContext, ssl.SSLContext]:
@@ -125,16 +72,13 @@ def dialling_context() -> ssl.SSLContext:
 class Layer(ReadingProtocol):
     """The protocol of a socket, and the transport of ``inner``.
 
-    It dials ``peer``, without TLS if ``plain``. With no ``peer`` it accepts, and the first byte decides.
+    It dials ``peer``, or accepts if there is none. Bytes without TLS reach ``inner`` only to be rejected.
     """
 
-    def __init__(
-        self, encryption: Encryption, inner: ReadingProtocol, peer: str = "", *, plain: bool = False
-    ) -> None:
+    def __init__(self, encryption: Encryption, inner: ReadingProtocol, peer: str = "") -> None:
         self._encryption = encryption
         self._inner = inner
         self._peer = peer
-        self._plain = plain
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls: ssl.SSLObject
         self._receive: Callable[[bytes], None] = self._first
@@ -153,7 +97,7 @@ class Layer(ReadingProtocol):
         self.write, self.is_closing = raw.write, raw.is_closing
         self.get_write_buffer_size = raw.get_write_buffer_size
         if self._peer:
-            self._begin(plain=self._plain)
+            self._begin()
         self._inner.connection_made(cast("asyncio.Transport", self))
 
     def __getattr__(self, name: str) -> Any:
@@ -167,7 +111,7 @@ class Layer(ReadingProtocol):
         if name != "channel" or not own:
             return self._transport.get_extra_info(name)
         if not self.encrypted:
-            return Channel(supports_tls=True, requires_tls=self._encryption.policy.required)
+            return Channel(lacks_tls=True)
         return Channel((self._tls.getpeercert(binary_form=True) or b"") if self._peer else own)
 
     def data_received(self, data: bytes) -> None:
@@ -181,7 +125,6 @@ class Layer(ReadingProtocol):
             self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._encryption.unencrypted.discard(cast("asyncio.Transport", self))
         self._inner.connection_lost(self._error or exc)
         vars(self).pop("_tls", None)  # the garbage collector does not know how much memory OpenSSL holds
 
@@ -192,14 +135,13 @@ class Layer(ReadingProtocol):
         self._inner.resume_writing()
 
     def _first(self, data: bytes) -> None:
-        self._begin(plain=bool(self._encryption.certificate) and not data.startswith(CLIENT_HELLO))
+        if self._encryption.certificate and not data.startswith(CLIENT_HELLO):
+            self._receive = self._inner.data_received
+        else:
+            self._begin()
         self._receive(data)
 
-    def _begin(self, *, plain: bool) -> None:
-        if plain:
-            self._encryption.unencrypted.add(cast("asyncio.Transport", self))
-            self._receive = self._inner.data_received
-            return
+    def _begin(self) -> None:
         context = self._encryption.dialling if self._peer else self._encryption.accepting
         name = self._peer if context.check_hostname else None
         self._tls = context.wrap_bio(self._incoming, self._outgoing, not self._peer, name)

@@ -33,3 +33,10 @@ UNCHECKED = msgspec.convert(FILE | {"tasks": TASKS}, backups.Backup)
 
 def decoded(**changes):
     return backups.decode(json.dumps(FILE | changes).encode(), "file")
+
+
+def content(export):
+    """Return the tasks and notes of an export, as an import leaves them."""
+    fields = json.loads(export)
+    tasks = [task for task in fields["tasks"] if task["state"] != "claimed"]
+    return tasks, fields["notes"], len(fields["tasks"])

@@ -16,8 +16,7 @@ def running(folder, size=1, *extra):
     """Run a fleet whose ``.fleet`` is in this folder. Yields its members."""
     ports = {f"n{i}": port for i, port in enumerate(free_ports(size))}
     book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
-    flags = "--guarded", "--encrypt", *extra
-    nodes = [Node(name, folder, book, *flags, system="fleet", SPLITBRAIN_KEY=KEY) for name in ports]
+    nodes = [Node(name, folder, book, *extra, system="fleet", SPLITBRAIN_KEY=KEY) for name in ports]
     try:
         inner = folder / ".fleet"
         inner.mkdir()

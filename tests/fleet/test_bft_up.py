@@ -206,7 +206,7 @@ def test_a_setup_that_cannot_work_is_refused(machines):
     )
     refused(machines.run("n1", "up", "--genesis", "../operator/.fleet/genesis.json"), "card")
     assert machines.run("operator", "status").code == 1
-    for words in ("recover", "replace n1", "export --local", "encryption", "up --strategy raft"):
+    for words in ("recover", "replace n1", "export --local", "up --strategy raft"):
         refused(machines.run("operator", *words.split()), "bft")
 
 

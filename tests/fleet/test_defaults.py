@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import stat
 import sys
@@ -18,10 +17,6 @@ from tests.fleet.machines import machines
 from tests.text import mentions
 
 __all__ = ["machines"]  # fixtures
-
-
-def settings(machines, name):
-    return [line.split()[1] for line in machines.ok(name, "encryption").out.splitlines()[1:]]
 
 
 def test_a_result_is_whole_or_its_task_fails(machines):
@@ -52,28 +47,12 @@ def test_a_result_is_whole_or_its_task_fails(machines):
         assert len(tasks[name]["result"]) < 2 * TAIL_MAX
 
 
-def test_a_new_fleet_is_private_and_requires_tls(machines):
+def test_a_new_fleet_is_private(machines):
     root = machines.local("a").root
     root.mkdir(0o755, parents=True)
     machines.found("raft", "a")
     modes = [stat.S_IMODE((root / name).stat().st_mode) for name in ("", "key", "n1/wal", "n1/stderr.log")]
     assert modes == [0o700, 0o600, 0o600, 0o600]
-    assert settings(machines, "a") == ["required"]
-    machines.ok("a", "encryption", "optional")
-    machines.ok("a", "export", "../board.json")
-    assert json.loads((machines.root / "board.json").read_text())["encryption"] == "optional"
-    machines.ok("b", "import", "../board.json")
-    assert settings(machines, "b") == ["required"]
-
-
-@pytest.mark.parametrize("strategy", ["raft", pytest.param("hybrid", marks=pytest.mark.nightly)])
-def test_a_machine_that_joins_an_earlier_fleet_keeps_its_setting(machines, strategy):
-    machines.found(strategy, "a")
-    machines.ok("a", "down")
-    next(machines.local("a").root.glob("*/encryption.json")).unlink()
-    machines.ok("a", "up")
-    machines.join("b", "a")
-    assert set(settings(machines, "b")) == {"optional"}
 
 
 def test_a_script_does_not_give_up_the_majority_unasked(machines):

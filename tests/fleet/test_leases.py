@@ -264,16 +264,6 @@ def test_a_late_grant_that_cannot_be_confirmed_may_still_be_held(monkeypatch):
         fleet.claim(holder="w", lease_s=0.003)
 
 
-def test_an_old_node_does_not_settle_the_fate_of_a_consistent_write():
-    replies = [{"type": "error", "code": 12, "text": "unknown field `consistent`"}, None]
-    with (
-        member(lambda _: replies.pop()) as (port, _),
-        Fleet(f"127.0.0.1:{port}", patience_s=0.2) as fleet,
-        pytest.raises(Unknown),
-    ):
-        fleet.put("k", 1, consistent=True)
-
-
 def test_a_dead_worker_gets_no_task(node, board, request):
     until(lambda: not metric(node, "requests_under_way"))
     worker = request.getfixturevalue("worker")

@@ -356,20 +356,16 @@ def test_old_nodes_stay_out_of_a_moved_copys_new_board_even_with_its_key(machine
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("strategy", STRATEGIES)
-def test_status_names_both_remedies_and_a_new_board_still_requires_encryption(machines, strategy):
+def test_status_names_both_remedies_and_both_work(machines, strategy):
     machines.found(strategy, "abc")
     machines.await_voters("a")
-    machines.ok("a", "encryption", "required")
     machines.ok("a", "export", "../board.json")
     machines.kill("b", "c")
     until(lambda: machines.health("a") == 503)
     assert mentions(machines.run("a", "status").out, "NOT SERVING", "fleet up", "fleet recover")
     for name, *words in (("a", "recover"), ("d", "import", "../board.json")):
-        assert "unencrypted connections: rejected" in machines.ok(name, *words).out
+        machines.ok(name, *words)
     machines.join("e", "a")
-    until(lambda: machines.run("e", "encryption").out.count("required") == 2)
-    machines.ok("d", "encryption", "optional")
-    assert json.loads(machines.ok("d", "export").out)["encryption"] == "optional"
 
 
 @pytest.mark.nightly

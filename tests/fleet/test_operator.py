@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from fleet.agent import Agent
 from fleet.client import Fleet, Refused
 from fleet.folder import IDENTITY_VARIABLE, locate
 from fleet.keyfile import operator_path
@@ -45,14 +44,11 @@ def test_workers_and_mcp_servers_use_the_operators_key_only_when_told_to(fleet, 
     assert writer_of_a_note("--quiet", "--identity", "alice.json") == ("alice", "")
     assert writer_of_a_note(f"--identity={key_file}") == ("operator", "")
 
-    key_file.write_text(re.sub(r',\s*"named_only": true', "", key_file.read_text()))  # as 0.5.0 wrote it
-    author, warning = writer_of_a_note()
-    assert (author, warning.count("fleet agents fallback off")) == ("operator", 1)
-    fleet("agents", "fallback", "off")
+    stored = json.loads(key_file.read_text())
+    assert stored.pop("named_only"), "workers of 0.9.0 need it"
+    key_file.write_text(json.dumps(stored))  # as 0.5.0 wrote it
     fleet("work", "--until-done", "--", "true", fails="--identity")
-    fleet("agents", "fallback", "no", fails="off")
-    fleet("agents", "fallback", "on")
-    assert Agent().fleet.cluster.identity.name == "operator"
+    assert writer_of_a_note(f"--identity={key_file}") == ("operator", "")
 
     fleet("agents", "issue", "eve", "eve.json", "--identity", "", fails="empty")
     with pytest.raises(Refused, match="empty"):

@@ -1,115 +1,14 @@
-"""Nodes of the first release and of this one: the same log has the same meaning, and new requests wait for all."""
+"""The negotiation of versions: new requests wait until all nodes know them."""
 
 from __future__ import annotations
 
-import json
-import os
-import subprocess
-import sys
-from random import Random  # noqa: TID251 - seeded, and it decides only which requests are tried
-
-import msgspec
 import pytest
-from msgspec.structs import replace
 
-from fleet import offline
-from fleet.board import Board
 from fleet.member import Member
 from nodes.description import builder
 from nodes.kernel import Request, Timer
 from nodes.raft.config import RaftConfig
-from nodes.tables import Image, read
-from tests.fleet.desk import copied
-from tests.fleet.export_files import UNCHECKED
-from tests.fleet.random_requests import random_request
-from tests.fleet.release import unpack
 from tests.nodes.raft.paper.members import Timed
-
-READS = ("tasks", "locks", "list")
-APPLY = """
-import json, sys
-from fleet.board import Board
-from nodes.tables import Image, read
-
-digests = []
-for figures, snapshot, log in json.load(sys.stdin):
-    board = Board()
-    board.figures = figures
-    read(bytes.fromhex(snapshot), board.tables)
-    board.loaded(log[0][0])
-    for now, body in log:
-        board.pass_time(now)
-        board.apply(body)
-    digests.append([board.figures, Image(board.tables).take(1 << 30).hex()])
-json.dump(digests, sys.stdout)
-"""
-
-
-def snapshot(board):
-    return Image(board.tables).take(1 << 30)
-
-
-@pytest.mark.external  # a shallow clone lacks the history
-@pytest.mark.needs("git")
-@pytest.mark.parametrize("commit", ["c7ec365", "ad3849b"])
-def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path, commit):
-    boards, given = [], []
-    for seed in range(20):
-        draws, tokens, board, log = Random(seed), {}, Board(), []
-        for step in range(150):
-            if step == 40:
-                given.append([board.figures, snapshot(board).hex(), log := []])
-            log.append([5 * step, body := random_request(draws, tokens, first_version=commit == "c7ec365")])
-            board.pass_time(5 * step)
-            if "until" in (reply := board.apply(body)) and "name" in reply:
-                tokens[reply["name"]] = reply["token"]
-        boards.append(board)
-    environment = {**os.environ, **unpack(tmp_path, commit)}
-    output = subprocess.check_output(
-        [sys.executable, "-c", APPLY], input=json.dumps(given).encode(), env=environment
-    )
-    for board, (figures, state) in zip(boards, json.loads(output), strict=True):
-        theirs = Board()
-        theirs.figures = figures
-        read(bytes.fromhex(state), theirs.tables)
-        assert theirs.figures == board.figures, "the digest covers every reply"
-        assert msgspec.to_builtins(theirs.tables) == msgspec.to_builtins(board.tables)
-        assert commit == "c7ec365" or bytes.fromhex(state) == snapshot(board)
-        theirs.loaded(board.now)
-        theirs.start_identities("0" * 64)
-        migrated = copied(theirs)
-        assert (migrated.format, len(migrated.rows())) == (3, len(board.rows()) + 1)
-        assert all(
-            migrated.read({"type": kind}).items() >= board.read({"type": kind}).items() for kind in READS
-        )
-
-
-@pytest.mark.nightly
-@pytest.mark.external  # a shallow clone lacks the history
-@pytest.mark.needs("git")
-def test_the_last_release_applies_a_log_alike_even_after_the_import_of_an_edited_export(tmp_path):
-    short = {task.name: letter for task, letter in zip(UNCHECKED.tasks, "abcd", strict=True)}
-    tasks = [replace(t, name=short[t.name], after=tuple(map(short.get, t.after))) for t in UNCHECKED.tasks]
-    expected, given = [], []
-    for seed in range(40):
-        draws, tokens, board = Random(seed), {}, copied(offline._board(replace(UNCHECKED, tasks=tasks), 1000))
-        given.append([board.figures, snapshot(board).hex(), log := []])
-        for step in range(150):
-            if any(
-                task.tries < 1 and name in board.claims.on_tasks for name, task in board.graph.tasks.items()
-            ):
-                break  # the next request may crash that release
-            log.append([5 * step, body := random_request(draws, tokens)])
-            board.pass_time(5 * step)
-            if "token" in (reply := board.apply(body)) and "name" in reply:
-                tokens[reply["name"]] = reply["token"]
-        expected.append([list(board.figures), snapshot(board).hex()])
-    assert any(body.get("dependents") and body["name"] == "a" for _, _, log in given for _, body in log)
-    environment = {**os.environ, **unpack(tmp_path, "4181557")}
-    output = subprocess.check_output(
-        [sys.executable, "-c", APPLY], input=json.dumps(given).encode(), env=environment
-    )
-    assert json.loads(output) == expected
 
 
 class FirstRelease(Member):

@@ -28,7 +28,7 @@ from tests.fleet.processes import until
 CHAIN = "test"
 PRIVATE = {f"n{i}": f"{i:064x}" for i in range(1, 5)}
 PUBLIC = {name: ed25519.public_key(key) for name, key in PRIVATE.items()}
-CREDENTIAL_BYTES = 36
+CREDENTIAL_BYTES = 32
 
 
 def line(name, src, msg_id, body, *, signed_for=None):
@@ -292,6 +292,7 @@ def test_the_overview_believes_proofs_but_not_heights(validators):
             "revision": 0,
             "changes": [],
             "locks": [],
+            "more": False,
         }
         return answering(lambda _, body: report if body["type"] == "evidence" else empty)
 

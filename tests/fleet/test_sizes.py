@@ -168,18 +168,18 @@ def test_a_task_that_times_out_before_its_claim_is_confirmed_fails(board, monkey
     assert (board.task("t")["state"], board.task("t")["tries"]) == ("failed", 2)
 
 
-def test_a_client_falls_back_to_the_reads_of_the_last_release(board, monkeypatch):
+def test_a_client_names_the_upgrade_if_a_node_knows_no_pages(board, monkeypatch):
     finished(board, {"b": 1, "a": 2})
-    expected, send = board.tasks(), AsyncFleet._send
+    send = AsyncFleet._send
 
     async def earlier(self, kind, wait_s=0.0, /, **fields):
         unknown = {"later": True} if fields.keys() & {"paged", "results_after"} else {}
         return await send(self, kind, wait_s, **fields, **unknown)
 
     monkeypatch.setattr(AsyncFleet, "_send", earlier)
-    monkeypatch.setattr("fleet.client.PAGE_SIZE", 2)
-    assert board.tasks() == expected
-    assert board.dependency_results("last") == {"b": 1, "a": 2}
+    for read in (board.tasks, lambda: board.dependency_results("last")):
+        with pytest.raises(Refused, match=r"upgrade the fleet to 0\.9\.0"):
+            read()
 
 
 def test_validators_take_new_reads_only_in_a_request_that_the_last_release_accepts():

@@ -195,10 +195,10 @@ STEADY = ("--config", '{"election_ms_min": 1500, "election_ms_max": 3000}')
 """a leader stays one, however busy the machine is"""
 
 
-def ask(node, body, secret=b"secret", transport=None):
+def ask(node, body, secret=b"secret"):
     """Make one request of a new client."""
     cluster = Cluster(lambda: [("127.0.0.1", node.ports["client"])], secret)
-    request = Session(cluster, transport or Blocking(), 0).ask(body, 0, PATIENCE_S)
+    request = Session(cluster, Blocking(), 0).ask(body, 0, PATIENCE_S)
     with pytest.raises(StopIteration) as answered:
         request.send(None)
     return answered.value.value

@@ -14,7 +14,6 @@ import pytest
 from nodes.__main__ import parse
 from nodes.tcp.frames import frame
 from nodes.tcp.seal import Dialler, derive
-from nodes.tcp.tls import POLICY, REQUEST
 from tests.nodes.tcp.processes import ENVIRONMENT, Node, Stranger, patient
 from tests.text import mentions
 
@@ -71,19 +70,19 @@ def test_the_log_and_the_trace_are_private(node):
     ]
 
 
-def test_an_earlier_directory_becomes_private_and_still_admits_its_peers(tmp_path):
+def test_an_earlier_directory_becomes_private_and_requires_tls(tmp_path):
     node, data = start(tmp_path, "--no-encrypt"), tmp_path / "n0" / "data"
     try:
         patient(node.connect(), type="write", key="x", value=1)
         assert json.loads(ask(node, SPLITBRAIN_KEY="secret").stdout)["echo"] == 7
     finally:
         node.end()
-    assert not (data / POLICY).exists()
+    (data / "encryption.json").write_text('{"changed":1,"required":false,"format":1}')
     (data / "wal").chmod(0o644)
     node = start(tmp_path)
     try:
         assert patient(node.connect(), type="read", key="x")["value"] == 1
-        assert not patient(node.connect(), type=REQUEST)["required"]
+        test_a_new_node_requires_tls(node)
         assert mode(data / "wal") == 0o600
     finally:
         node.end()

@@ -1,4 +1,4 @@
-"""The port for clients that must prove the cluster's key, as a client of the standard library dials it."""
+"""The port for clients that must prove the cluster's key, on a node without TLS."""
 
 from __future__ import annotations
 
@@ -6,11 +6,9 @@ import socket
 
 import pytest
 
-from fleet.errors import Refused
-from fleet.wire import Blocking
 from nodes.tcp.frames import FrameParser, frame
-from nodes.tcp.seal import Dialler, derive
-from tests.nodes.tcp.processes import PATIENCE_S, Node, Stranger, ask, metric
+from nodes.tcp.seal import Dialler, RefusedError, derive
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, Stranger, metric, patient
 from tests.text import mentions
 
 WRITE = {"type": "write", "key": "x", "value": "v" * 3_000_000}
@@ -24,18 +22,8 @@ def node(tmp_path_factory):
     assert node.end() == 0
 
 
-class Tampering(Blocking):
-    """A network that does something to the first request, which follows the offer of TLS, hello and proof."""
-
-    def __init__(self, tamper):
-        super().__init__()
-        self.tamper = tamper
-        self.written = 0
-
-    async def write(self, data):
-        self.written += 1
-        for part in self.tamper(data) if self.written == 4 else [data]:
-            await super().write(part)
+def ask(node, body):
+    return patient(node.connect(), **body)
 
 
 def test_who_holds_the_key_is_served_over_frames_however_large(node):
@@ -43,36 +31,22 @@ def test_who_holds_the_key_is_served_over_frames_however_large(node):
     assert ask(node, READ)["value"] == WRITE["value"]
 
 
-@pytest.mark.parametrize(
-    ("secret", "said"),
-    [
-        (b"another", "wrong key: .*127.0.0.1"),
-        (b"", "only clients that authenticate"),
-    ],
-)
-def test_a_client_without_the_secret_is_rejected_and_changes_nothing(node, secret, said):
-    value = ask(node, {"type": "cas", "key": "k", "from": 0, "to": 0, "create_if_not_exists": True})
-    assert value["type"] == "cas_ok"
-    with pytest.raises(Refused, match=said):
-        ask(node, {"type": "write", "key": "k", "value": 1}, secret)
+def test_a_client_without_the_secret_is_rejected_and_changes_nothing(node):
+    assert ask(node, {"type": "write", "key": "k", "value": 0})["type"] == "write_ok"
+    with pytest.raises(RefusedError, match="wrong key"):
+        Client(node.ports["client"], b"another")
+    assert (
+        "only clients that authenticate"
+        in Stranger(node.ports["client"]).call(type="write", key="k", value=1)["text"]
+    )
     assert ask(node, {"type": "read", "key": "k"})["value"] == 0
 
 
 @pytest.mark.parametrize(
-    "tamper",
-    [lambda sent: [sent, sent], lambda sent: [sent[:20] + bytes([sent[20] ^ 1]) + sent[21:]]],
-    ids=["replayed", "altered"],
+    "order", [(0, 2), (0, 2, 1), (0, 0, 1), (0, 3, 2)], ids=["dropped", "reordered", "replayed", "altered"]
 )
-def test_a_frame_that_is_not_the_next_of_its_client_ends_the_connection(node, tamper):
+def test_nothing_is_executed_after_a_frame_that_is_not_the_next(node, order):
     refused = metric(node, "refused")
-    transport = Tampering(tamper)
-    assert ask(node, {"type": "echo", "echo": 1}, transport=transport)["echo"] == 1
-    ask(node, {"type": "echo", "echo": 2}, transport=transport)
-    assert metric(node, "refused") == refused + 1
-
-
-@pytest.mark.parametrize("order", [(0, 2), (0, 2, 1)], ids=["dropped", "reordered"])
-def test_nothing_is_executed_after_a_gap_in_the_frames(node, order):
     dialler = Dialler(derive(b"secret"), "splitbrain", "c", "", b"n" * 16)
     assert ask(node, {"type": "write", "key": "gap", "value": 0})["type"] == "write_ok"
     with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as connection:
@@ -81,9 +55,11 @@ def test_nothing_is_executed_after_a_gap_in_the_frames(node, order):
         writes = [
             sealer.seal(b'{"type":"write","key":"gap","value":%d,"msg_id":%d}\n' % (n, n)) for n in range(3)
         ]
+        writes.append(writes[1].replace(b'"value":1', b'"value":7'))
         connection.sendall(frame(proof) + b"".join(writes[n] for n in order))
         assert b"dropped, repeated or reordered" in connection.recv(1000)
     assert ask(node, {"type": "read", "key": "gap"})["value"] == 0
+    assert metric(node, "refused") == refused + 1
 
 
 def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):

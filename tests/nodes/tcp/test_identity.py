@@ -4,21 +4,18 @@ from __future__ import annotations
 
 import select
 import socket
-import subprocess
-import time
 from contextlib import ExitStack
-from pathlib import Path
 
 import msgspec
 import pytest
 
 from harness.live.ports import free_ports
+from nodes.__main__ import parse
 from nodes.bft import keys
-from nodes.bft.system import sign
 from nodes.tcp.frames import frame
-from nodes.tcp.identity import Exchange, UnsignedPeers
+from nodes.tcp.identity import Exchange
 from nodes.tcp.seal import Acceptor, Challenge, Dialler, Proof, RefusedError, derive
-from tests.nodes.tcp.processes import PATIENCE_S, Client, Node
+from tests.nodes.tcp.processes import PATIENCE_S, Node
 from tests.nodes.tcp.validators import NAMES, validator
 
 KEY, NONCE = derive(b"secret"), bytes(16)
@@ -29,8 +26,8 @@ def dialler(holder, src="n1", dst="n0"):
     return Dialler(KEY, "splitbrain", src, dst, NONCE, holder and validator(holder))
 
 
-def acceptor(node="n0", unsigned=()):
-    return Acceptor(KEY, "splitbrain", node, frozenset(NAMES), NONCE, validator(node), unsigned)
+def acceptor(node="n0"):
+    return Acceptor(KEY, "splitbrain", node, frozenset(NAMES), NONCE, validator(node))
 
 
 def link(near, far):
@@ -44,8 +41,6 @@ def test_a_validator_dials_under_its_own_name_only():
     assert link(dialler("n1"), acceptor()) == "n1"
     with pytest.raises(RefusedError, match="signing key of n1"):
         link(dialler("n3"), acceptor())
-    with pytest.raises(RefusedError, match="n1 did not sign"):
-        link(dialler(None), acceptor(unsigned={"n2"}))
 
 
 def test_a_liar_cannot_pass_on_the_signature_of_a_validator_that_dials_it():
@@ -77,21 +72,13 @@ def test_a_liar_on_the_path_cannot_replace_a_share(share):
         far.admit(near.prove(msgspec.msgpack.encode(msgspec.structs.replace(challenge, share=share)))[0])
 
 
-def test_ends_of_which_only_one_signs_agree_on_the_key():
-    assert link(dialler("n1"), Acceptor(KEY, "splitbrain", "n0", None, NONCE)) == "n1"
-    assert link(dialler(None), acceptor(unsigned={"n1"})) == "n1"
-
-
-def test_after_an_upgrade_a_peer_may_dial_unsigned_until_it_has_signed_once(tmp_path):
-    peers = UnsignedPeers(tmp_path, NAMES[1:], (), earlier=True)
-    peers.signed("n2")
-    assert list(peers) == list(UnsignedPeers(tmp_path, NAMES[1:], (), earlier=True)) == ["n1", "n3"]
-    assert "n2" in UnsignedPeers(tmp_path, NAMES[1:], ["n2"], earlier=True)
-
-
-def test_a_new_node_demands_signatures_after_a_restart_too(tmp_path):
-    assert not list(UnsignedPeers(tmp_path, NAMES[1:], (), earlier=False))
-    assert not list(UnsignedPeers(tmp_path, NAMES[1:], (), earlier=True))
+def test_a_peer_that_does_not_sign_is_told_how_to_upgrade(monkeypatch, capsys):
+    with pytest.raises(RefusedError, match=r"n1 did not sign.*0\.9\.0"):
+        link(dialler(None), acceptor())
+    monkeypatch.setenv("SPLITBRAIN_KEY", "secret")
+    with pytest.raises(SystemExit):
+        parse(["bft", "--tcp", "--node=n0", "--peers=n0=127.0.0.1:0", "--data=data", "--unsigned-peers=n1"])
+    assert "upgrade those peers to 0.9.0" in capsys.readouterr().err
 
 
 @pytest.fixture
@@ -137,46 +124,3 @@ def test_a_liar_does_not_cut_the_link_of_another_validator(start, tmp_path):
             with dial(node, Dialler(KEY, "splitbrain", "n1", "n0", NONCE, identity)) as false:
                 select.select([true, false], [], [], PATIENCE_S)
                 assert (is_open(true), is_open(false)) == (True, False)
-    assert node.health()["unsigned_peers"] == []
-
-
-def request(nodes, msg_id, **body):
-    """Return the response on which all nodes agree."""
-    signed = {**sign({}, "c1", msg_id, body), "msg_id": msg_id}
-    clients = [Client(node.ports["client"]) for node in nodes]
-    for client in clients:
-        client.send({"src": "c1", "dest": "", "body": signed})
-    first, *others = (client.receive()["body"] for client in clients)
-    assert others == [first] * len(others)
-    return first
-
-
-@pytest.mark.nightly
-@pytest.mark.external  # needs the repository's history, which a shallow clone lacks
-@pytest.mark.needs("git")
-def test_a_cluster_of_the_last_release_upgrades_node_by_node(start, tmp_path):
-    archive = subprocess.run(
-        ["git", "archive", "c7ec365", "nodes"],
-        cwd=Path(__file__).parents[3],
-        capture_output=True,
-        check=False,
-    )
-    if archive.returncode:
-        pytest.skip("this checkout lacks commit c7ec365")
-    # This metadata hides the installed build's entry points, which the release cannot load.
-    (tmp_path / "splitbrain-0.dist-info").mkdir()
-    (tmp_path / "splitbrain-0.dist-info" / "METADATA").write_text("Name: splitbrain\nVersion: 0\n")
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
-    nodes = {name: start(name, PYTHONPATH=str(tmp_path), PYTHONSAFEPATH="1") for name in NAMES}
-    assert "unsigned_peers" not in nodes["n0"].health()
-    for n, name in enumerate(NAMES):
-        nodes.pop(name).end()
-        assert request(nodes.values(), 2 * n + 1, type="add", delta=1)["type"] == "add_ok"
-        nodes[name] = start(name)
-        assert request(nodes.values(), 2 * n + 2, type="read")["value"] == n + 1
-        assert set(nodes[name].health()["unsigned_peers"]) >= set(NAMES[n + 1 :])
-    for _ in range(PATIENCE_S * 20):
-        if not any(node.health()["unsigned_peers"] for node in nodes.values()):
-            return
-        time.sleep(0.05)
-    raise AssertionError("unsigned links are still accepted")

@@ -27,9 +27,8 @@ def test_the_file_can_be_read_again_has_no_name_and_ends_with_the_block():
     assert not path.exists()
 
 
-def test_a_node_makes_its_certificate(tmp_path):
-    assert Encryption(None, tmp_path, Mock()).certificate
-    assert list(tmp_path.iterdir()) == []
+def test_a_node_makes_its_certificate():
+    assert Encryption(None, Mock()).certificate
 
 
 def test_a_joining_machine_passes_the_key_to_its_client(monkeypatch):
