@@ -116,7 +116,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     tcp.add_argument("--peer-port", type=port, help="port for peers; default: this node's port in --peers")
     tcp.add_argument("--client-port", type=port, default=0, help="port for clients; 0 picks a free port")
-    # Clients always authenticate. The harness passes this to every version, because 0.9.0 needs it.
+    # Clients always authenticate. A rolling upgrade from 0.9.0 restarts nodes with this flag.
     tcp.add_argument("--guarded", action="store_true", help=argparse.SUPPRESS)
     tcp.add_argument(
         "--roster",

@@ -129,7 +129,7 @@ def system_arguments(spec: RunSpec, members: tuple[str, ...] = ()) -> list[str]:
 def tcp_arguments(name: str, book: Mapping[str, tuple[str, int]], signing_keys: str | None) -> list[str]:
     """Return the flags with which a node reaches the peers in an address book, and finds its keys if it has any."""
     peers = ",".join(f"{peer}={host}:{port}" for peer, (host, port) in book.items())
-    arguments = ["--tcp", "--node", name, "--peers", peers, "--replays", "--guarded"]
+    arguments = ["--tcp", "--node", name, "--peers", peers, "--replays"]
     if signing_keys is not None:
         arguments += ["--signing-keys", signing_keys]
     return arguments

@@ -62,7 +62,7 @@ class Cluster:
         """Start a node that knows only the address of the previous one."""
         ip = f"{self._prefix}.{FIRST_ADDRESS + len(self._containers)}"
         own = f"{name}={ip}:{PEER}"
-        command = ["fleet.hybrid", "--guarded", "--node", name, "--peers", own]
+        command = ["fleet.hybrid", "--node", name, "--peers", own]
         command += ["--config", json.dumps(self._config), *(("--join", self._seed) if self._seed else ())]
         container = self._containers[name] = self._docker.containers.run(
             self._image,

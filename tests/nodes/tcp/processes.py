@@ -61,7 +61,6 @@ class Node:
         self._environment = {
             **ENVIRONMENT,
             "SPLITBRAIN_KEY": "secret",
-            "SPLITBRAIN_GUARDED": "1",
             **variables,
         }
         self.start()

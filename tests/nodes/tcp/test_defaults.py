@@ -24,7 +24,7 @@ POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (
 
 def start(directory, *flags):
     trace = f"--trace={directory}/trace"
-    return Node("n0", directory, ALONE, trace, *flags, SPLITBRAIN_GUARDED="0")
+    return Node("n0", directory, ALONE, trace, *flags, "--guarded")
 
 
 @pytest.fixture(scope="module")
