@@ -40,6 +40,8 @@ class Group(msgspec.Struct, frozen=True):
     """
     ready: Callable[[str, int], bool] | None = None
     """``(host, port)``: whether a node is ready; it blocks, and replaces the system's own hook"""
+    faults: bool = True
+    """False makes it a stand-in, such as a fake bank: no fault acts on its nodes or on their links"""
 
     def __post_init__(self) -> None:
         ports = self.ports or ()
@@ -50,6 +52,8 @@ class Group(msgspec.Struct, frozen=True):
             ("name", is_name, "letters, digits, `-`, `_` and `.`"),
             ("size", type(self.size) is int and 0 < self.size <= 10_000, "a number from 1 to 10,000"),
             ("serves", isinstance(self.serves, bool), "True or False"),
+            ("faults", isinstance(self.faults, bool), "True or False"),
+            ("may_fail", self.faults or not self.may_fail, "0 for a group without faults"),
             ("may_fail", type(self.may_fail) is int and self.may_fail >= 0, "a number of nodes"),
             ("command", is_command, "a list or a function"),
             ("ports", are_ports, "a list of port numbers"),
@@ -81,6 +85,11 @@ def numbered(name: str, count: int) -> tuple[str, ...]:
     return tuple(f"{stem}{i}" for i in range(count))
 
 
+def stand_ins(groups: Iterable[Group]) -> frozenset[str]:
+    """Return the nodes that get no faults."""
+    return frozenset(node for group in groups if not group.faults for node in group.nodes)
+
+
 def check_groups(groups: object) -> None:
     """Raise ValueError unless ``groups`` are groups with distinct names, of which at least one serves clients."""
     if not isinstance(groups, list | tuple) or not all(isinstance(group, Group) for group in groups):
@@ -97,6 +106,8 @@ def check_groups(groups: object) -> None:
             seen.add(name)
     if groups and not any(group.serves for group in groups):
         raise ValueError("groups: expected at least one group that serves clients")
+    if groups and not any(group.faults for group in groups):
+        raise ValueError("groups: expected at least one group that is not a stand-in")
 
 
 class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -120,7 +131,9 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     ``unpromised``
     """
     skip_faults: Sequence[str] = []
-    """the fault types or variants about which it promises nothing, such as ``power-loss``. Hunts leave them out"""
+    """the faults about which it promises nothing, such as ``power-loss``. Hunts leave them out. A
+    name with nodes or a duration, such as ``kill:db``, is left out of every run
+    """
     recovers_from_disk_errors: bool | None = None
     """whether a node that keeps running after a disk error serves again without a restart; None: only a protocol's"""
     followers_reject: bool | None = None

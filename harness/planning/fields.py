@@ -22,6 +22,7 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import with_upgrade
 from harness.user_input import decode
+from nemeses.aiming import with_nodes
 from nemeses.schedule import MalformedScheduleError, with_plain_parameters
 
 Fields = Mapping[str, object]
@@ -62,6 +63,7 @@ def resolve_with_system(fields: Fields, command: str = "") -> tuple[RunSpec, Sys
     Unless ``exact`` is set, the fields that are not stated are adjusted to the system and to the stated ones.
     """
     spec, sut = resolve_base(fields, command)
+    _check_exemptions(spec, sut)
     if spec.exact:
         return replace(spec, exact=False), sut
     spec = with_fitting_workload(spec, fields, sut)
@@ -87,6 +89,14 @@ def resolve_base(fields: Fields, command: str = "") -> tuple[RunSpec, SystemUnde
         spec.env = "process"  # unless the system's ``run_defaults`` name another
     spec = with_groups(spec, fields, sut)
     return functions.with_functions(spec, fixed, sut), sut
+
+
+def _check_exemptions(spec: RunSpec, sut: SystemUnderTest) -> None:
+    """Raise UsageError for a listed fault that planning would take out, or take nodes out of."""
+    nodes = spec.node_names()
+    for number, fault in enumerate(spec.faults if sut.exemptions else ()):
+        if why := sut.exemptions.why_not_listed(with_nodes(fault, sut.places(nodes)), nodes):
+            raise UsageError(f"faults[{number}]: {why}")
 
 
 def _with_system_defaults(spec: RunSpec, stated: Fields, sut: SystemUnderTest, command: str) -> RunSpec:

@@ -80,7 +80,7 @@ def dispensable_nodes(sut: SystemUnderTest) -> list[str]:
     return [
         node
         for group in sut.groups
-        for node in group.nodes
+        for node in sut.exemptions.targets(group.nodes)
         if group.may_fail or (sut.needs is not None and served != [node])
     ]
 

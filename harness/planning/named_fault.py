@@ -32,6 +32,8 @@ def named_fault(planned: Plan, name: str, parameters: Mapping[str, int | str], s
         check_schedule(planned, Schedule(faults=[fault]))
     except (ValueError, UsageError) as e:
         raise UsageError(str(e).removeprefix("faults[0]").lstrip(".: ")) from e
+    if why := planned.sut.exemptions.why_not_listed(fault, planned.spec.node_names()):
+        raise UsageError(f"{name}: {why}")
     planned.environment.check(replace(planned, spec=replace(planned.spec, nemesis=[], faults=[fault])))
     return fault
 

@@ -87,7 +87,9 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
     UsageError.
     """
     planned = checked(spec)
+    spec = planned.spec
     if schedule is not None:
+        schedule = msgspec.structs.replace(schedule, faults=_allowed(schedule.faults, spec, planned.sut))
         check_schedule(planned, schedule)
     elif spec.faults:
         schedule = Schedule(faults=spec.faults)
@@ -176,6 +178,8 @@ def looked_up(spec: RunSpec) -> Plan:
     if sut.membership is not None and not sut.groups:
         spec = _with_spares(spec)
     spec = with_room(spec, sut)
+    if sut.exemptions:
+        spec = msgspec.structs.replace(spec, faults=_allowed(spec.faults, spec, sut))
     subject = Subject(
         spec=spec,
         streams=Streams(spec.seed, spec.overrides),
@@ -184,6 +188,14 @@ def looked_up(spec: RunSpec) -> Plan:
         sut=sut,
     )
     return Plan(environment=environment_of(subject), **msgspec.structs.asdict(subject))
+
+
+def _allowed(faults: list[Fault], spec: RunSpec, sut: SystemUnderTest) -> list[Fault]:
+    """Take the exempt nodes out of faults, whichever recipe, gate or earlier run has listed them."""
+    if not sut.exemptions:
+        return faults
+    places = sut.places(spec.node_names())
+    return sut.exemptions.fitted([with_nodes(fault, places) for fault in faults], spec.node_names())
 
 
 def _with_spares(spec: RunSpec) -> RunSpec:
@@ -379,7 +391,10 @@ def _check_nemesis(planned: Plan) -> None:
     """Raise UsageError for a fault family that is unknown or unsupported in this environment."""
     for name in planned.spec.nemesis:
         with as_usage_error(ValueError, "nemesis: "):
-            family, shape, *_ = aim(name, planned.places)
+            named = aim(name, planned.places)
+        family, shape = named.family, named.shape
+        if why := planned.sut.exemptions.why_not_named(named):
+            raise UsageError(f"nemesis: {name}: {why}")
         if shape is not None and needs_leader(shape) and planned.sut.groups and not planned.sut.has_leader:
             raise UsageError(
                 f"nemesis: {name} needs a leader, but {planned.spec.system} reports none; name a group"
@@ -468,7 +483,7 @@ def _planned_faults(planned: Plan, streams: Streams, swarm: int) -> tuple[list[s
         added += upgrade_faults(spec, upgrade_aims, limit_ms, streams, rolls_back=rolls_back(sut))
     if added:
         schedule = _merged(schedule, added)
-    schedule = Schedule(faults=with_chosen_files(schedule.faults, sut, streams))
+    schedule = Schedule(faults=with_chosen_files(_allowed(schedule.faults, spec, sut), sut, streams))
     return [*nemesis, *upgrades, *maintenance], schedule
 
 
@@ -494,7 +509,7 @@ def _random_schedule(
     generate = partial(
         plan,
         nemesis,
-        nodes=spec.member_names(),
+        nodes=sut.exemptions.targets(spec.member_names()),
         time_limit_ms=limit_ms,
         interval_ms=int((spec.interval or INTERVAL_S) * MS_PER_S),
         stream=streams.stream("schedule"),
@@ -511,6 +526,7 @@ def _random_schedule(
     incomplete = []
     for _ in range(1 + REDRAWS):
         schedule = _with_limited_drift(planned, wanted, generate())
+        schedule = Schedule(faults=_allowed(schedule.faults, spec, sut))
         if all(_is_scheduled(fault_aim, schedule) for fault_aim in wanted):
             return schedule, True
         incomplete.append(schedule)

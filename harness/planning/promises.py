@@ -14,17 +14,19 @@ from checkers.declarations import Description, Topic
 from checkers.result import Result
 from checkers.txn import isolation
 from harness.errors import UsageError, as_usage_error, nearest
-from harness.planning.skipped_faults import skipped_faults
+from harness.planning.skipped_faults import skipped_aims
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from nodes.description import System, constant
-from nodes.promises import Promises
+from nodes.promises import Promises, numbered
 from workloads import registry as workloads
 from workloads.port import Workload
 
 LINEARIZABLE, EVENTUAL = "linearizable", "eventual"
 LEVELS = {LINEARIZABLE: "strict-serializable", "sequential": "strong-session-serializable"}
 """consistency model -> the isolation level that says the same about transactions"""
+NAMED_NODES = 100
+"""Without groups, ``skip_faults`` may name so many nodes, because the runs of a hunt differ in size."""
 ASSUMPTION = "assumption"
 """the entry of an anomaly's ``data`` that names the declaration under which it would be none"""
 
@@ -45,7 +47,7 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
         raise ValueError(f"promises: unknown promise {name!r}{nearest(name, Promises.__struct_fields__)}")
     for name in ("skip", "unclaimed", "skip_faults"):
         if isinstance(fields[name], str):
-            fields[name] = fields[name].split(",")
+            fields[name] = [part.strip() for part in fields[name].split(",")]
     try:
         promises = msgspec.convert(fields, Promises)
     except msgspec.ValidationError as e:
@@ -53,12 +55,14 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     _level(promises)
     _transaction_level(promises)
     try:
-        skipped_faults(promises.skip_faults)
+        nodes = [node for group in sut.groups for node in group.nodes] or numbered("n", NAMED_NODES)
+        places = sut.places(nodes)
+        exemptions = msgspec.structs.replace(sut.exemptions, skipped=tuple(skipped_aims(promises.skip_faults, places)))
     except ValueError as e:
         raise ValueError(f"promises: skip_faults: {e}") from e
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
-    sut = msgspec.structs.replace(sut, promises=promises)  # which updates ``unpromised``
+    sut = msgspec.structs.replace(sut, promises=promises, exemptions=exemptions)  # which updates ``unpromised``
     if promises.drift_ppm is not None:
         sut = msgspec.structs.replace(sut, drift_ppm=constant(promises.drift_ppm))
     unknown = tuple(name for name in sut.unpromised if not checkers.is_built_in(name))

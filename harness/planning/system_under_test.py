@@ -15,8 +15,9 @@ from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.optional_names import check_declarations
 from harness.systems.port import Adapter
 from harness.systems.user_file import ClientFileAdapter, SqlAdapter
+from nemeses.exemptions import Exemptions
 from nodes.description import Roles, System, constant, minority
-from nodes.promises import Group, check_groups
+from nodes.promises import Group, check_groups, stand_ins
 from workloads import drivers, registry
 
 SILENT_S = 1e6
@@ -77,6 +78,8 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """the (client, server) pairs of groups in which the client is only ever started while the server is healthy"""
     clients_start_servers: bool = False
     """whether each client starts a server of its own, and gets no service until that has started"""
+    exemptions: Exemptions = Exemptions()
+    """the nodes that get no faults, or not all"""
     run_defaults: Mapping[str, Any] = {}
     """fields of a run that suit it better than the usual defaults"""
 
@@ -205,7 +208,11 @@ def _of_groups(groups: Sequence[Group], may_fail: Callable[[int], int]) -> dict[
         raise ValueError(
             "may_fail: a system with groups states it for each one, as in Group(name, 3, may_fail=1)"
         )
-    return {"groups": tuple(groups), "may_fail": lambda _n: sum(group.may_fail for group in groups)}
+    return {
+        "groups": tuple(groups),
+        "may_fail": lambda _n: sum(group.may_fail for group in groups),
+        "exemptions": Exemptions(stand_ins(groups)),
+    }
 
 
 def _no_core(*_arguments: object) -> NoReturn:

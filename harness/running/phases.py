@@ -148,6 +148,7 @@ class _Run:
             online_checks=online_checks,
             sweeping=Sweeping(PointTally(planned.points_file, spec.workload), reads, group_of, dependencies),
             awaited=awaited,
+            exemptions=planned.sut.exemptions,
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 

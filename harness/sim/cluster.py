@@ -61,6 +61,7 @@ from nemeses.steps import Step
 from nemeses.types.step import Strike, Trap
 from nemeses.types.upgrade import UpgradePort
 from nodes import kernel
+from nodes.promises import stand_ins
 from nodes.description import no_settings
 from nodes.kernel import Core
 from nodes.systems import System
@@ -157,7 +158,7 @@ class SimCluster:
         self.idle = Costs()
         """the costs of the quiet period"""
         self._pace = Pace(limit(spec), self.world.trace)
-        self._traps = Traps(self.world, self)
+        self._traps = Traps(self.world, self, stand_ins(system.groups))
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
         self._prompts = Prompts(self.world, system, served or self.nodes, self._request, CONFIG.of(spec))
         self._prompts.is_up = self.up

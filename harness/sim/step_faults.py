@@ -58,8 +58,9 @@ def tag_of(kind: type) -> str:
 class Traps:
     """A cluster's armed traps, in a list per kind of step for a cheap test."""
 
-    def __init__(self, world: World, nodes: Nodes) -> None:
+    def __init__(self, world: World, nodes: Nodes, stand_ins: frozenset[str] = frozenset()) -> None:
         self._world = world
+        self._stand_ins = stand_ins
         self._nodes = nodes
         self._isolated: list[str] = []
         self._passed: dict[tuple[bool, str, str], tuple[int, int]] = {}
@@ -88,6 +89,8 @@ class Traps:
 
     def intercept(self, link: SimLink, message: Any) -> bool:
         """Drop, delay or duplicate a message if a trap waits for it. Return whether the link must not send it."""
+        if link.src in self._stand_ins or link.dst in self._stand_ins:
+            return False
         if (
             self._isolated
             and link.src != link.dst

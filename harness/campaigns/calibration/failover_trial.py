@@ -213,7 +213,8 @@ class FailoverTrial:
     async def _applied(self, fault: Fault, cluster: Cluster, repeated: Fault) -> AsyncIterator[None]:
         """Hold ``fault`` during the block, and note ``repeated`` with its times for a run that repeats the trial."""
         start_ms = (cluster.now() - self._began) * 1000 // SECOND
-        async with nemeses.get(fault.family).applied(fault, cluster, self._planned.streams.stream("nemesis")):
+        port = self._planned.sut.exemptions.port_of(fault, cluster)
+        async with nemeses.get(fault.family).applied(fault, port, self._planned.streams.stream("nemesis")):
             yield
             stop_ms = max(start_ms + HELD_MS, (cluster.now() - self._began) * 1000 // SECOND)
             self.found.faults.append(msgspec.structs.replace(repeated, start_ms=start_ms, stop_ms=stop_ms))
@@ -231,6 +232,8 @@ class FailoverTrial:
         leader = cluster.leader()
         found.led |= leader is not None
         hit = leader or str(max(service.served, key=service.served.__getitem__))
+        if not self._planned.sut.exemptions.targets([hit], fault.family):
+            return
         usual_s = UNLED_LIMIT_S if leader is None else LIMIT_S
         may_be_fixed = found.writers == [hit] and is_indispensable(self._planned.sut, hit)
         limit_s = min(FIXED_LIMIT_S if may_be_fixed else usual_s, FAILOVER_SHARE * self._left_s(cluster))

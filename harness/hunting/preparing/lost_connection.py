@@ -26,6 +26,7 @@ SENDING_S = 0.3
 RESPONDING_S = 3.0
 """how long it gets to notice the crash; the outcome of a slower request is unknown anyway"""
 REMEDY = "let the error pass, or raise OSError, which means an unknown outcome"
+FAULTS = ("pause", "kill")
 
 
 class Misreport(NamedTuple):
@@ -42,8 +43,10 @@ class _Request(NamedTuple):
 
 
 def applies_to(planned: Plan) -> bool:
-    """Return whether the run's requests go to nodes that only Splitbrain starts and stops."""
+    """Return whether the run's requests go to nodes that only Splitbrain starts and stops, and that may crash."""
     spec = planned.spec
+    if planned.sut.exemptions.targets(planned.served, *FAULTS) != planned.served:
+        return False
     return not (spec.drivers or is_stack(spec) or planned.sut.clients_start_servers)
 
 
@@ -54,11 +57,12 @@ async def misreported(planned: Plan, cluster: LiveCluster, history: Sequence[Op]
     with suppress(TimeoutError):
         async with asyncio.timeout(RESPONDING_S):  # so that each has an open connection
             await asyncio.gather(*(begin() for begin in sending))
-    await cluster.at_once([partial(cluster.pause, node) for node in cluster.members])
+    nodes = planned.sut.exemptions.targets(cluster.members, *FAULTS)
+    await cluster.at_once([partial(cluster.pause, node) for node in nodes])
     tasks = [asyncio.ensure_future(begin()) for begin in sending]
     try:
         await asyncio.sleep(SENDING_S)
-        await cluster.at_once([partial(cluster.kill, node) for node in cluster.members])
+        await cluster.at_once([partial(cluster.kill, node) for node in nodes])
         if tasks:
             await asyncio.wait(tasks, timeout=RESPONDING_S)
         ended = [

@@ -203,7 +203,7 @@ async def _look(
         found.mistakes.append(Mistake(OUTCOMES, misreport.text, severity))
     found.checked.append(RESTART)
     try:
-        await contained(_restart(cluster), cluster)
+        await contained(_restart(planned, cluster), cluster)
         failure = _exited(planned, cluster)
     except UsageError as e:
         failure = str(e)
@@ -304,8 +304,9 @@ def _exited(planned: Plan, cluster: LiveCluster) -> str:
     return ""
 
 
-async def _restart(cluster: LiveCluster) -> None:
+async def _restart(planned: Plan, cluster: LiveCluster) -> None:
     """Crash all nodes, and start them again as a run would."""
-    await cluster.at_once([partial(cluster.kill, node) for node in cluster.members])
-    await cluster.at_once([partial(cluster.start, node) for node in cluster.members])
+    nodes = planned.sut.exemptions.targets(cluster.members, "kill")
+    await cluster.at_once([partial(cluster.kill, node) for node in nodes])
+    await cluster.at_once([partial(cluster.start, node) for node in nodes])
     await cluster.tend()

@@ -55,7 +55,7 @@ def roles(space: SearchSpace) -> list[Role]:
 def _groups(space: SearchSpace) -> list[Role]:
     """Return the declared groups, or else those that the helpers and the acknowledged writes show."""
     if space.base.groups:
-        return [Role(name, tuple(nodes)) for name, nodes in space.base.groups.items()]
+        return [Role(group.name, group.nodes) for group in space.system.groups if group.faults]
     nodes = replace(space.base, nodes=node_count(space)).member_names()
     served = nodes[: len(nodes) - space.system.helpers]
     writers = () if has_elections(space) else tuple(node for node in served if node in space.writers)
@@ -72,7 +72,12 @@ def roles_for(space: SearchSpace, variant: str) -> list[Role]:
     # Where the leader has a variant of its own, such as ``kill:leader``, ``kill:one`` is for the other roles.
     has_own = any(other.series is single and other.targets == ((LEADER.name, 1),) for other in family.shapes)
     spares_leader = has_own and LEADER.name not in dict(shape.targets)
-    return [role for role in roles(space) if role != ANY and not (role == LEADER and spares_leader)]
+    return [
+        role
+        for role in roles(space)
+        if role != ANY and not (role == LEADER and spares_leader)
+        if not role.nodes or space.system.exemptions.targets(role.nodes, family.name)
+    ]
 
 
 def aimed_name(variant: str, role: Role) -> str:

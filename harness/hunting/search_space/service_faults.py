@@ -114,9 +114,10 @@ def _limited(nemesis: Sequence[str], usual: Sequence[str]) -> list[str]:
 def aimed(space: SearchSpace, connections: Iterable[Sequence[str]]) -> SearchSpace:
     """Return ``space`` with the faults for its services and these (client, server) pairs, the likeliest first."""
     base = space.base
-    pairs = [(client, server) for client, server in connections]
+    stand_ins = {group.name for group in space.system.groups if not group.faults}
+    pairs = [(client, server) for client, server in connections if stand_ins.isdisjoint((client, server))]
     ordered = space.system.ordered_starts
-    topology = Topology(base.groups, pairs, ordered)
+    topology = Topology((name for name in base.groups if name not in stand_ins), pairs, ordered)
     outage = f"{max(OUTAGE_S, round(OUTAGE_RECOVERIES * (base.recovery_s or 0.0)))}s"
     first = [*([upgrade.NAME] if base.upgrade_from else []), *_likeliest(topology, outage)]
     turns = [

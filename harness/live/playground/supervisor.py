@@ -226,7 +226,7 @@ class Supervisor:
 
     async def _hold(self, fault: Fault, begun: asyncio.Future[str], release: asyncio.Event) -> None:
         family = nemeses.get(fault.family)
-        view = FaultView(self._cluster, self._claims)
+        view = FaultView(self._planned.sut.exemptions.port_of(fault, self._cluster), self._claims)
         async with family.applied(fault, view, self._stream) as effect:
             phrase = family.words.phrase
             text = phrase(effect.targets, effect.detail).clause if phrase else ", ".join(effect.targets)

@@ -25,6 +25,7 @@ from harness.running.recording.history_checksums import Ledger
 from harness.running.verdict.stop_at_first_violation import OnlineChecks
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points, services
+from nemeses.exemptions import Exemptions
 from nemeses.family import LIFE, NEW_LEADER, REACHABLE, Family, not_felt
 from nemeses.fault import DISK_EVENT, Fault, Trigger
 from nemeses.overlap import Claims, FaultView
@@ -154,6 +155,7 @@ class NemesisDriver:
         online_checks: OnlineChecks,
         sweeping: Sweeping | None = None,
         awaited: AwaitedCalls | AwaitedWrite | None = None,
+        exemptions: Exemptions | None = None,
     ) -> None:
         self.schedule = schedule
         """The schedule is updated as faults make choices. For example, a sweep is replaced by its crashes."""
@@ -162,6 +164,7 @@ class NemesisDriver:
         self._families = families
         self._runtime = runtime
         self._cluster = cluster
+        self._exemptions = exemptions or Exemptions()
         self._ledger = ledger
         self._streams = streams
         self._triggers = triggers
@@ -399,15 +402,16 @@ class NemesisDriver:
                 crash_number, crash, fault_context, since_ns, lambda begun_ns: begun_ns + down_ns
             )
 
-        crashes = PointCrashes(self._cluster, self._origin_ns, self._online_checks.over, inject)
+        cluster = self._exemptions.port_of(fault, self._cluster)
+        crashes = PointCrashes(cluster, self._origin_ns, self._online_checks.over, inject)
         if fault.shape == crash_points.CRASH_AT:
             await crashes.crash_at(fault)
         elif fault.shape == crash_points.HOLD_AT:
-            await PointHolds(self._cluster, crashes).hold_at(fault)
+            await PointHolds(cluster, crashes).hold_at(fault)
         elif fault.shape == crash_points.SWEEP_HOLDS:
-            await PointHolds(self._cluster, crashes).sweep(fault, self._sweeping.tally, stream)
+            await PointHolds(cluster, crashes).sweep(fault, self._sweeping.tally, stream)
         else:
-            await Sweep(fault, crashes, self._cluster, self._ledger.ops, stream, self._sweeping).run()
+            await Sweep(fault, crashes, cluster, self._ledger.ops, stream, self._sweeping).run()
         if not has_injected:
             self._note(fault, {"fault": number, "phase": "unfired"})
 
@@ -427,7 +431,7 @@ class NemesisDriver:
         family = self._families[fault.family]
         # A fault takes abilities from its targets, such as running at all (``LIFE``). A variant may state its own.
         takes = getattr(family.shape(fault.shape), "takes", ()) or family.takes
-        view = FaultView(self._cluster, self._claims)
+        view = FaultView(self._exemptions.port_of(fault, self._cluster), self._claims)
         requests_before = self._ledger.requests
         refutation = Refutation(self._cluster, takes)
         async with fault_context(cast("FaultPort", view)) as effect:

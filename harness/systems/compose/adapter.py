@@ -40,10 +40,11 @@ class ComposeAdapter(Adapter):
         self.project = project
         self.has_client = client is not None
         self._client = client = client or _NoRequests()
-        for name in set(project.settings.one_shot) - project.services.keys():
-            raise UsageError(
-                f"options.compose.one_shot: unknown service {name!r}{nearest(name, project.services)}"
-            )
+        for key in ("one_shot", "stand_ins"):
+            for name in set(getattr(project.settings, key)) - project.services.keys():
+                raise UsageError(
+                    f"options.compose.{key}: unknown service {name!r}{nearest(name, project.services)}"
+                )
         self._services = {name: one for name, one in project.services.items() if name not in project.one_shot}
         if not self._services:
             raise UsageError(f"system: {project.files[0].name} has no service that keeps running")
@@ -66,12 +67,14 @@ class ComposeAdapter(Adapter):
             client = self.project.settings.client
             raise UsageError(f"system: {client}: groups: {name!r} is not a service{nearest(name, services)}")
         serving = [name for name, one in services.items() if self.port() in tcp_ports(one)] or services
-        return [
+        groups = [
             replace(declared[name], size=replicas(one))
             if name in declared
             else Group(name, replicas(one), serves=name in serving and not declared)
             for name, one in services.items()
         ]
+        stand_ins = self.project.settings.stand_ins
+        return [replace(group, faults=False) if group.name in stand_ins else group for group in groups]
 
     def check(self, config: Mapping[str, Any]) -> None:
         if isinstance(config, Mapping) and (unknown := [key for key in config if key not in self.settings]):

@@ -46,6 +46,7 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     allow: tuple[str, ...] = ()
     isolate: bool = False
     one_shot: tuple[str, ...] = ()
+    stand_ins: tuple[str, ...] = ()
     client: str = ""
 
     def allows(self, what: str, service: str) -> bool:

@@ -158,3 +158,11 @@ def test_the_default_budget_grows_to_fit_the_first_pass(space, tmp_path):
 def test_drivers_get_as_long_to_recover_as_checks(unaimed):
     assert allowance_s(make_plan(unaimed.base)) == 120
     assert allowance_s(make_plan(replace(unaimed.base, options={"eventually_s": 20}))) == 20
+
+
+def test_a_stand_in_and_skipped_faults_get_no_turn(unaimed):
+    options = {"compose": {"stand_ins": ["db"]}}
+    base = replace(unaimed.base, options=options, promises={"skip_faults": ["kill:worker:30s", "pause:api"]})
+    turns = aimed(SearchSpace(base, ["drivers"], {}), CHAIN).turns
+    assert {"kill:worker", "pause:worker", "partition:worker/api"} <= set(turns)
+    assert [turn for turn in turns if "db" in turn or turn in ("kill:worker:35s", "pause:api")] == []

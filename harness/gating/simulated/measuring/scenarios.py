@@ -58,6 +58,8 @@ class MeasuredCluster(LoadedCluster):
         self.values: dict[Key, list[float]] = defaultdict(list)
         self.responses: Counter[Response] = Counter()
         self.settle_ns = int(planned.sut.settle_s * SECOND)
+        self.targets = planned.sut.exemptions.targets(self.cluster.nodes)
+        """the nodes that may get faults"""
         self.spares = cycle(self.cluster.nodes[self.cluster.size :])
 
     def perform(self, scenario: Callable[[], Awaitable[None]]) -> str:
@@ -93,10 +95,12 @@ class MeasuredCluster(LoadedCluster):
 
     def _expendable(self) -> list[str]:
         grouped = [node for group in self.planned.sut.groups if group.may_fail for node in group.nodes]
-        return grouped or [node for node in self.cluster.members if node in self.cluster.core]
+        return grouped or [
+            node for node in self.cluster.members if node in self.cluster.core and node in self.targets
+        ]
 
     def links_of(self, node: str) -> list[tuple[str, str]]:
-        return [link for link in permutations(self.cluster.nodes, 2) if node in link]
+        return [link for link in permutations(self.targets, 2) if node in link]
 
     async def measure_load(self, when: str, load: Awaitable[list[Done]]) -> list[Done]:
         """Measure the costs and the tail latency of some operations, and return those that a node did not reject."""
@@ -223,13 +227,13 @@ async def lost_quorum(run: MeasuredCluster) -> None:
     cluster = run.cluster
     for _ in range(2):
         await run.load(len(cluster.nodes), only_writes=True)
-        for node in cluster.nodes:
+        for node in run.targets:
             await cluster.kill(node)
-        for node in cluster.nodes:
+        for node in run.targets:
             await cluster.start(node)
         run.took("quorum_recovery", when := "after all nodes restart", await run.first_write(when))
         await run.pause(1)
-        cut = await cluster.cut(permutations(cluster.nodes, 2))
+        cut = await cluster.cut(permutations(run.targets, 2))
         await run.offer(len(cluster.nodes), GAP_NS)
         await run.pause(6)
         await cluster.release(cut)

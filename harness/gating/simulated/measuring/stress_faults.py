@@ -50,11 +50,11 @@ def _outgoing(run: MeasuredCluster, node: str) -> list[Link]:
 
 
 def _all_links(run: MeasuredCluster, _node: str) -> list[Link]:
-    return list(permutations(run.cluster.nodes, 2))
+    return list(permutations(run.targets, 2))
 
 
 def _between_halves(run: MeasuredCluster, node: str) -> list[Link]:
-    half = set(run.cluster.nodes[::2])
+    half = set(run.targets[::2])
     return [(a, b) for a, b in _all_links(run, node) if (a in half) != (b in half)]
 
 
@@ -118,16 +118,16 @@ async def _paused(run: MeasuredCluster, node: str) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def _slow_disks(run: MeasuredCluster, _node: str) -> AsyncIterator[None]:
-    for node in run.cluster.nodes:
+    for node in run.targets:
         await run.cluster.set_disk(node, DiskTrouble(delay_us=run.recovery_ns // 4_000))
     yield
-    for node in run.cluster.nodes:
+    for node in run.targets:
         await run.cluster.set_disk(node, DiskTrouble())
 
 
 @asynccontextmanager
 async def _lying(way: str, run: MeasuredCluster, node: str) -> AsyncIterator[None]:
-    others = tuple(other for other in run.cluster.nodes if other != node)
+    others = tuple(other for other in run.targets if other != node)
     await run.cluster.lie(node, Lie(way, others[::2], SHARE_PPM))
     yield
     await run.cluster.lie(node, Lie())

@@ -64,7 +64,8 @@ PERMANENT_PPM = 700_000
 def may_be_stepped(draft: Draft) -> bool:
     """Return whether the hunt may inject all that rounds do. Upgrades need nodes that run by themselves."""
     space = draft.space
-    return not space.nemesis and space.base.upgrade_from is None and not space.base.drivers
+    is_limited = space.nemesis or space.system.exemptions
+    return not is_limited and space.base.upgrade_from is None and not space.base.drivers
 
 
 def stepped_ppm(draft: Draft) -> int:
