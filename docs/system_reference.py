@@ -6,7 +6,7 @@ import sys
 from itertools import pairwise
 from pathlib import Path
 
-from splitbrain import System
+from nodes.description import Claims, System
 
 HEAD = """# Reference: `System`
 
@@ -42,10 +42,10 @@ def _default(value: ast.expr) -> str:
 
 
 def page() -> str:
-    [declaration] = ast.parse(inspect.getsource(System)).body
-    assert isinstance(declaration, ast.ClassDef)
+    classes = ast.parse(inspect.getsource(System) + inspect.getsource(Claims)).body
+    body = [statement for one in classes if isinstance(one, ast.ClassDef) for statement in one.body]
     rows = []
-    for statements in pairwise(declaration.body):
+    for statements in pairwise(body):
         match statements:
             case ast.AnnAssign(ast.Name(name), value=value), ast.Expr(ast.Constant(str(doc))):
                 default = "required" if value is None else _default(value)

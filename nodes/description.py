@@ -213,19 +213,9 @@ GAUGES = {"commit_index": ("commit", "index"), "apply_index": ("apply", "index")
 REMOVED_FIELDS = {"bears": "tolerates", "judging": "checker_options", "usual": "defaults"}
 
 
-class System(msgspec.Struct, frozen=True):
-    """The metadata that the harness needs to run and check a protocol. docs/system-reference.md lists the fields."""
+class Claims(msgspec.Struct, frozen=True, kw_only=True):
+    """What the harness can know about a system of any kind. A protocol states it in its ``System``."""
 
-    name: str
-    """the protocol's name in reports"""
-    build: Build
-    """``(node_id, node_ids, bug, config)``: creates a node's core; ``builder`` makes such a function"""
-    messages: Any
-    """the union of its ``Message`` classes"""
-    records: Any
-    """the union of its ``Record`` classes"""
-    requests: frozenset[str]
-    """the types of the client requests that it supports"""
     sessions: bool = False
     """whether retries (same client and ``msg_id``) are deduplicated across the cluster"""
     monitors: tuple[str, ...] = ()
@@ -251,10 +241,6 @@ class System(msgspec.Struct, frozen=True):
     """``(config, client, msg_id, body)``: the body with the client's signature; None: requests are not signed"""
     translate: Translate | None = None
     """serves those of ``requests`` that members do not know, by requests that they know; None: members know all"""
-    make_keys: Callable[[Mapping[str, Path], dict[str, Any]], None] | None = None
-    """``(folders, config)``: writes signing keys for each member, and for ``clients`` if the folders include one, as
-    ``python -m nodes --signing-keys`` reads them. Raises OSError. None: members sign nothing
-    """
     settle_s: float = 0.0
     """how long members may take to agree once nothing disturbs them; a run waits for this before the final reads"""
 
@@ -274,10 +260,6 @@ class System(msgspec.Struct, frozen=True):
     """``(n, config)``: how long one of n members may be paused, even twice in a row, so that it does not declare
     running members dead when it wakes up; None: there is no such promise
     """
-    lies: Mapping[str, Way] = {}
-    """name -> a way to lie that is specific to this protocol; nodes/liar.py has those for all protocols"""
-    gauges: Mapping[str, tuple[str, str]] = msgspec.field(default_factory=lambda: GAUGES)
-    """the figures in a node's status, beside role and epoch: name -> (kind of trace event, field of the event)"""
     cuts: Callable[[tuple[str, ...], Mapping[str, Any]], tuple[str, ...]] = whole
     """``(node_ids, config)``: the members that connect others: if one fails, the rest falls into separate parts"""
     full_mesh: Callable[[Mapping[str, Any]], bool] = lambda _: True
@@ -318,10 +300,6 @@ class System(msgspec.Struct, frozen=True):
     """whether each node serves reads from its own durable replica, so that it never goes back; for ``crdt``"""
     step_invariants: tuple[Callable[[], StepInvariant], ...] = ()
     """classes of invariants that need a step's effects or the run's past; each run makes its own instances"""
-    discovers: Callable[[Mapping[str, Any]], bool] = lambda _: False
-    """``(config)``: whether nodes learn of one another and of their addresses, so that they accept unlisted peers"""
-    logged: frozenset[str] = frozenset()
-    """kinds of trace events that a node also writes to its log, for operators"""
     sessionless: frozenset[str] = frozenset()
     """request types that ``sessions`` do not cover, so that clients must not repeat them"""
     session_s: Callable[[Mapping[str, Any]], float] | None = None
@@ -365,15 +343,8 @@ class System(msgspec.Struct, frozen=True):
     """setting -> values with which nodes soon work off a thousand requests. Hunts choose among them, in place of the
     ``small`` limits, for runs with ``request:burst``. None: there are no such runs
     """
-    # These exist only to be rejected with their new names, by the constructor and by ``replace`` alike.
-    bears: None = None
-    judging: None = None
-    usual: None = None
 
     def __post_init__(self) -> None:
-        for old, new in REMOVED_FIELDS.items():
-            if getattr(self, old) is not None:
-                raise TypeError(f"System has no field `{old}`; rename it to `{new}`")
         counts = ("may_fail", "may_lie", "answers", "may_replace")
         for name in (*counts, "recovery_s", "lease_s", "drift_ppm", "replacement_s"):
             if type(value := getattr(self, name)) in (int, float):  # a number stands for a constant
@@ -395,6 +366,43 @@ class System(msgspec.Struct, frozen=True):
     def has_custom_invariants(self) -> bool:
         """Whether it has invariants besides declarations. Those show most faulty steps before they do harm."""
         return bool(self.step_invariants) or not all(isinstance(one, Declaration) for one in self.invariants)
+
+
+class System(Claims, frozen=True):
+    """A protocol: its state machine, and its claims. docs/system-reference.md lists the fields."""
+
+    name: str
+    """the protocol's name in reports"""
+    build: Build
+    """``(node_id, node_ids, bug, config)``: creates a node's core; ``builder`` makes such a function"""
+    messages: Any
+    """the union of its ``Message`` classes"""
+    records: Any
+    """the union of its ``Record`` classes"""
+    requests: frozenset[str]
+    """the types of the client requests that it supports"""
+    make_keys: Callable[[Mapping[str, Path], dict[str, Any]], None] | None = None
+    """``(folders, config)``: writes signing keys for each member, and for ``clients`` if the folders include one, as
+    ``python -m nodes --signing-keys`` reads them. Raises OSError. None: members sign nothing
+    """
+    lies: Mapping[str, Way] = {}
+    """name -> a way to lie that is specific to this protocol; nodes/liar.py has those for all protocols"""
+    gauges: Mapping[str, tuple[str, str]] = msgspec.field(default_factory=lambda: GAUGES)
+    """the figures in a node's status, beside role and epoch: name -> (kind of trace event, field of the event)"""
+    discovers: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """``(config)``: whether nodes learn of one another and of their addresses, so that they accept unlisted peers"""
+    logged: frozenset[str] = frozenset()
+    """kinds of trace events that a node also writes to its log, for operators"""
+    # These exist only to be rejected with their new names, by the constructor and by ``replace`` alike.
+    bears: None = None
+    judging: None = None
+    usual: None = None
+
+    def __post_init__(self) -> None:
+        for old, new in REMOVED_FIELDS.items():
+            if getattr(self, old) is not None:
+                raise TypeError(f"System has no field `{old}`; rename it to `{new}`")
+        Claims.__post_init__(self)
 
     def core(
         self,

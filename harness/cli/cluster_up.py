@@ -128,11 +128,11 @@ def _default_env(protocol: str) -> str:
 
 
 def _check_protocol(sut: SystemUnderTest, bug: str | None, config: dict[str, Any]) -> None:
-    reject_other_copy(sut)
+    reject_other_copy(sut.as_protocol)
     if bug is not None and bug not in sut.bugs:
         raise UsageError(f"cluster up: --bug: unknown bug {bug!r}{nearest(bug, sut.bugs)}")
     with as_usage_error(ValueError, "cluster up: --config: "):
-        sut.check(None, config)
+        sut.as_protocol.check(None, config)
 
 
 def _protocol_fields(sut: SystemUnderTest, nodes: int, env: str) -> dict[str, Any]:

@@ -115,7 +115,7 @@ class Checkup:
     def _check(self) -> None:
         spec, choices = self.subject.spec, self.subject.choices
         space = self._with_stated(search_space(spec, choices.workloads, choices.nemesis))
-        if space.system.is_probed and not space.system.is_application:
+        if space.system.has_client and not space.system.is_application:
             self.on_step("starting a cluster, and sending it requests")
             with self._limited(may_build_images=spec.traits.has_containers):
                 self._add_examination(examine(space))
@@ -236,7 +236,7 @@ class Checkup:
         is_named = bool(space.system.workloads or self.subject.choices.workloads)
         has_others = bool(working) and not (is_named or space.base.simulated)
         declaration = f"declare __splitbrain__ = {{'workloads': {working}}}"
-        remedy = declaration if space.system.is_probed else f"pass --workload {','.join(working)}"
+        remedy = declaration if space.system.has_client else f"pass --workload {','.join(working)}"
         advice = f"; if the system does not support it, {remedy}" if has_others else ""
         for name, text in wrong.items():
             if name in mistakes:

@@ -47,9 +47,7 @@ from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nemeses.types import lose_reply
 from nemeses.types.clock import CLOCKS, WALL, is_drift
-from nodes.declarations import Declaration
 from nodes.description import System
-from nodes.type_hints import alternatives
 from splitbrain_io import assertions
 from splitbrain_loader.references import is_local
 from workloads import drivers
@@ -142,7 +140,6 @@ def checked(spec: RunSpec) -> Plan:
     if spec.version is None:
         reject_other_copy(planned.sut.protocol)
     _check_spares(planned)
-    _check_groups(planned)
     check_functions(spec, planned.sut)
     _check_system(planned)
     _check_assertions(planned)
@@ -156,7 +153,7 @@ def checked(spec: RunSpec) -> Plan:
     planned.environment.check(planned)
     check_options(spec, planned.workload)
     if spec.simulated:
-        check_node_settings(spec, planned.sut)
+        check_node_settings(spec, planned.sut.as_protocol)
     if not spec.faults:
         # Generate a schedule and discard it, to find out whether the faults are possible on these nodes.
         with as_usage_error(ValueError, "nemesis: "):
@@ -225,56 +222,12 @@ def _check_spares(planned: Plan) -> None:
         raise UsageError(f"spares: environment {spec.env!r} does not support spare nodes")
 
 
-def _check_groups(planned: Plan) -> None:
-    """Raise UsageError for a declaration about groups that would have no effect."""
-    spec, sut = planned.spec, planned.sut
-    if sut.needs is not None and not (callable(sut.needs) and sut.groups):
-        why = "expected a function needs(request)" if sut.groups else "it has no effect without `groups`"
-        raise UsageError(f"system: {spec.system}: needs: {why}")
-    if sut.groups and (sut.helpers or sut.membership is not None or spec.spares):
-        raise UsageError(
-            f"system: {spec.system}: groups cannot be combined with `helpers`, `membership` or spares"
-        )
-    if not sut.protocol:
-        return
-    for group in sut.groups:
-        if group.command is not None or group.ports is not None or group.ready is not None:
-            raise UsageError(
-                f"system: {spec.system}: group {group.name!r}: `command`, `ports` and `ready` are for programs; "
-                "a protocol's `build` receives the node's name"
-            )
-
-
-def _check_declarations(system: System) -> None:
-    """Raise UsageError for a declaration that would never be checked."""
-    if any(isinstance(invariant, Declaration) for invariant in system.step_invariants):
-        raise UsageError("step_invariants: expected classes; declarations belong in `invariants`")
-    for invariant in system.invariants:
-        if isinstance(invariant, Declaration):
-            _check_declared_names(invariant, system)
-
-
-def _check_declared_names(declaration: Declaration, system: System) -> None:
-    """Raise UsageError if a declaration names a message or a group that the system does not have."""
-    place = f"invariants: {declaration.__name__}"
-    # ``messages`` is a union of classes, a single class, or None.
-    message_types = alternatives(system.messages)
-    messages = ["Reply", *(message_type.__name__ for message_type in message_types if message_type)]
-    for name in declaration.told_by:
-        if name not in messages:
-            raise UsageError(f"{place}: unknown message {name!r}{nearest(name, messages)}")
-    groups = [group.name for group in system.groups]
-    if declaration.group is not None and declaration.group not in groups:
-        raise UsageError(f"{place}: unknown group {declaration.group!r}{nearest(declaration.group, groups)}")
-
-
 def _check_system(subject: Subject) -> None:
     """Raise UsageError if the system does not support the requested bug, workload or configuration."""
     spec, system = subject.spec, subject.system
     bugs = subject.sut.bugs
     if spec.bug is not None and spec.bug not in bugs:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
-    _check_declarations(subject.sut)
     if spec.invariants and not spec.simulated:
         raise UsageError(
             "invariants: only the simulator can inspect node state; set `env` to `sim` instead of "
@@ -324,14 +277,8 @@ def _check_requests(subject: Subject) -> None:
 
 
 def _check_protocol(subject: Subject, system: System) -> None:
-    """Raise UsageError if a protocol lists an unknown monitor, or rejects the run's configuration."""
+    """Raise UsageError if a protocol rejects the run's configuration."""
     spec = subject.spec
-    for name in system.monitors:
-        if not checkers.is_built_in(name) and name not in checkers.names():
-            hint = nearest(name, checkers.names())
-            raise UsageError(
-                f"system: {spec.system!r} lists the monitor {name!r}, which is not a known checker{hint}"
-            )
     spares = spec.node_names()[spec.nodes :]
     with as_usage_error(ValueError, "options.config: "):
         system.check(spec.bug, subject.config, spec.member_names(), spares)

@@ -17,7 +17,7 @@ from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.skipped_faults import skipped_aims
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from nodes.description import System, constant
+from nodes.description import Claims, constant
 from nodes.promises import Promises, numbered
 from workloads import registry as workloads
 from workloads.port import Workload
@@ -36,8 +36,6 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
 
     Raises ValueError for a promise that is misspelt or has no effect.
     """
-    if not isinstance(sut.promises, Promises):
-        raise ValueError(f"promises: expected a splitbrain.Promises, got {sut.promises!r}")  # noqa: TRY004
     if not (stated or sut.unpromised) and sut.promises == Promises():
         return sut
     fields = {**msgspec.structs.asdict(sut.promises), **stated}
@@ -57,12 +55,16 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     try:
         nodes = [node for group in sut.groups for node in group.nodes] or numbered("n", NAMED_NODES)
         places = sut.places(nodes)
-        exemptions = msgspec.structs.replace(sut.exemptions, skipped=tuple(skipped_aims(promises.skip_faults, places)))
+        exemptions = msgspec.structs.replace(
+            sut.exemptions, skipped=tuple(skipped_aims(promises.skip_faults, places))
+        )
     except ValueError as e:
         raise ValueError(f"promises: skip_faults: {e}") from e
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
-    sut = msgspec.structs.replace(sut, promises=promises, exemptions=exemptions)  # which updates ``unpromised``
+    sut = msgspec.structs.replace(
+        sut, promises=promises, exemptions=exemptions
+    )  # which updates ``unpromised``
     if promises.drift_ppm is not None:
         sut = msgspec.structs.replace(sut, drift_ppm=constant(promises.drift_ppm))
     unknown = tuple(name for name in sut.unpromised if not checkers.is_built_in(name))
@@ -156,13 +158,13 @@ def is_level_stated(promises: Promises, chosen: Collection[str]) -> bool:
     return promises.consistency is not None
 
 
-def is_weak(system: System) -> bool:
+def is_weak(system: Claims) -> bool:
     """Return whether a system disclaims linearizability, by any of its promises."""
     is_disclaimed = "linearizability" in system.unpromised and system.promises.consistency is None
     return is_disclaimed or not _is_promised(system.promises, "linearizability")
 
 
-def is_claimed(system: System, workload: str) -> bool:
+def is_claimed(system: Claims, workload: str) -> bool:
     """Return whether the unclaimed checkers leave this workload to be chosen without being named."""
     chosen = workloads.get(workload).checkers
     return not of_correctness(name for name in chosen if _is_listed(name, system.unpromised))

@@ -20,7 +20,7 @@ from nemeses.aiming import kind_of
 from nemeses.draws import weighted
 from nemeses.schedule import SUCCESSION, outlasting_ms
 from nemeses.types.clock import RATE_PPM_MAX
-from nodes.description import System, no_tuning
+from nodes.description import Claims, System, no_tuning
 from workloads import drivers
 
 NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
@@ -135,7 +135,7 @@ def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
     return round(max(needed_s, SUCCESSION * recovery_s if succession else 0.0), 3)
 
 
-def drawn_settings(system: System) -> set[str]:
+def drawn_settings(system: Claims) -> set[str]:
     """Return the names of the node settings that ``tuned_config`` may draw for this system."""
     names: set[str] = set()
     draws = Streams(0).stream("vary")
@@ -146,7 +146,7 @@ def drawn_settings(system: System) -> set[str]:
 
 
 def tuned_config(
-    spec: RunSpec, system: System, draws: Stream, trip_us: int, sync_us: int, *, small: bool = False
+    spec: RunSpec, system: SystemUnderTest, draws: Stream, trip_us: int, sync_us: int, *, small: bool = False
 ) -> dict[str, Any]:
     """Choose node settings that suit the greatest link latency and sync time, and allow much drift if clocks fail.
 
@@ -155,7 +155,7 @@ def tuned_config(
     drifts = any(map(_may_drift, spec.nemesis))
     for _ in range(TUNINGS_MAX):
         drawn = system.tuned(draws, -(-trip_us // 1000), -(-sync_us // 1000))
-        config = _config(spec, system, drawn | system.small(draws, drawn) if small else drawn)
+        config = _config(spec, system.as_protocol, drawn | system.small(draws, drawn) if small else drawn)
         if not drifts or system.drift_ppm is None or system.drift_ppm(config) >= RATE_PPM_MAX:
             break
     return config

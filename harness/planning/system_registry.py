@@ -22,9 +22,8 @@ from harness.planning.promises import with_promises
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import (
     SystemUnderTest,
+    description_of,
     of_absent_protocol,
-    of_adapter,
-    of_compose,
     of_program,
     of_protocol,
 )
@@ -48,8 +47,8 @@ from splitbrain_loader.references import resolve
 SYNONYMS = {"tendermint": "bft", "byzantine": "bft", "swim": "gossip", "crdt": "gossip", "zk": "zookeeper"}
 """what people call a built-in system -> its name, for hints"""
 
-_protocols: dict[tuple[str | None, ...], SystemUnderTest] = {}
-"""the latest description of the protocol with this name and version"""
+_described: dict[tuple[str | None, ...], tuple[object, SystemUnderTest]] = {}
+"""the latest source of a system with this name, versions and promises, and its description"""
 
 
 @cache
@@ -62,11 +61,19 @@ def adapters() -> dict[str, Adapter]:
 
 
 def under_test(spec: RunSpec) -> SystemUnderTest:
-    """Resolve the run's system. Raises UsageError for an unknown name or a bad file."""
+    """Return the run's system. Raises UsageError for an unknown name or a bad file.
+
+    It is loaded, validated and described once, for as long as its files stay the same.
+    """
     try:
-        return with_promises(_resolved(spec), spec.promises)
+        source = _source(spec) if spec.bin is None else spec.bin
+        key = spec.bin, spec.system, spec.version, spec.checks_from, repr(spec.promises)
+        if key not in _described or _described[key][0] != source:
+            sut = of_program(source) if isinstance(source, str) else description_of(source)
+            _described[key] = source, with_promises(sut, spec.promises)
     except ValueError as e:
         raise UsageError(one_line(f"system: {spec.bin or spec.system}: {e}")) from e
+    return _described[key][1]
 
 
 def with_groups(spec: RunSpec, stated: Container[str] = (), sut: SystemUnderTest | None = None) -> RunSpec:
@@ -83,19 +90,11 @@ def with_groups(spec: RunSpec, stated: Container[str] = (), sut: SystemUnderTest
     return grouped
 
 
-def _resolved(spec: RunSpec) -> SystemUnderTest:
-    if spec.bin is not None:
-        return of_program(spec.bin)
+def _source(spec: RunSpec) -> System | Adapter:
     if spec.system in BROKEN:  # also if it was to replace a built-in system
         raise ValueError(BROKEN[spec.system])
-    if (system := described(spec)) is not None:
-        # Every run of a hunt asks again.
-        key = system.name, spec.version, spec.checks_from
-        if key not in _protocols or _protocols[key].protocol is not system:
-            _protocols[key] = of_protocol(system)
-        return _protocols[key]
-    if (found := adapter(spec)) is not None:
-        return of_compose(found) if isinstance(found, ComposeAdapter) else of_adapter(found)
+    if (found := described(spec) or adapter(spec)) is not None:
+        return found
     if spec.system == "mcp":
         raise UsageError(
             "system: testing an MCP server needs a Python file that starts the server and maps "
@@ -167,8 +166,8 @@ def adapter(spec: RunSpec) -> Adapter | None:
         files = project.files_of(spec.system, settings)
         inputs = (*files, files[0].with_name(".env"), *map(Path, settings.env_files))
         versions = tuple(path.stat().st_mtime_ns for path in inputs if path.exists())
-        read = _compose_project(files, settings, (versions, frozenset(os.environ.items())))
-        return ComposeAdapter(read, _from_file(settings.client) if settings.client else None)
+        client = _from_file(settings.client) if settings.client else None
+        return _compose_adapter(files, settings, client, (versions, frozenset(os.environ.items())))
     if spec.system.endswith(".py") and protocol(spec.system) is None:
         return _from_file(spec.system)
     return adapters().get(spec.system)
@@ -226,9 +225,11 @@ def _invariant(reference: str) -> Invariant:
 
 
 @lru_cache(maxsize=16)
-def _compose_project(files: tuple[Path, ...], settings: project.Settings, _inputs: object) -> project.Project:
+def _compose_adapter(
+    files: tuple[Path, ...], settings: project.Settings, client: Adapter | None, _inputs: object
+) -> ComposeAdapter:
     """Read a project once for as long as its ``_inputs`` stay the same, because planning asks for it often."""
-    return project.read(files, settings)
+    return ComposeAdapter(project.read(files, settings), client)
 
 
 def _from_file(name: str) -> Adapter:

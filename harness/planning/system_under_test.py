@@ -7,17 +7,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any
 
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
+from harness.planning.claims import check_claims
 from harness.systems.compose.adapter import ComposeAdapter
-from harness.systems.optional_names import check_declarations
 from harness.systems.port import Adapter
 from harness.systems.user_file import ClientFileAdapter, SqlAdapter
+from nemeses.crash_points import HOLDS, SWEEPS
 from nemeses.exemptions import Exemptions
-from nodes.description import Roles, System, constant, minority
-from nodes.promises import Group, check_groups, stand_ins
+from nemeses.types import lose_reply, maintenance
+from nodes.description import Claims, Roles, System, minority
+from nodes.promises import Group, stand_ins
 from workloads import drivers, registry
 
 SILENT_S = 1e6
@@ -26,12 +28,15 @@ LIVENESS = ("catch-up", "progress")
 """the checkers that read the trace of every system, whatever its description and the workload list"""
 
 
-class SystemUnderTest(System, frozen=True, kw_only=True):
-    """A system of any kind. It has every field of ``System``, with ``monitors`` and ``tolerates`` completed.
+class SystemUnderTest(Claims, frozen=True, kw_only=True):
+    """A system of any kind: its claims, with ``monitors`` and ``tolerates`` completed, and its capabilities.
 
-    The defaults of the other fields describe a system of which nothing is known.
+    The defaults of the capabilities describe a system of which nothing is known.
     """
 
+    name: str
+    requests: frozenset[str] = frozenset()
+    """the types of the client requests that it supports; empty if it lists none"""
     protocol: System | None = None
     """for the environments: the state machine that its nodes run, as its author described it"""
     adapter: Adapter | None = None
@@ -62,8 +67,24 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether nodes pass requests on to the leader, which decides on the response"""
     is_supervised: bool = False
     """whether its nodes are expected to exit by themselves, and are then started again"""
-    has_client_file: bool = False
-    """whether the user has written its client and hooks"""
+    has_client: bool = False
+    """whether code of its own sends the requests and reads the responses, so that a mistake in it may fail a run"""
+    has_leads_hook: bool = False
+    """whether a function of the user's says which node leads"""
+    has_maintenance: bool = False
+    """whether it declares operations for the fault ``maintenance``"""
+    has_own_files: bool = False
+    """whether its nodes store data in files of their own, on which disk errors and crash points can act"""
+    may_keep_no_files: bool = False
+    """whether only a trial shows if its nodes store anything"""
+    has_services: bool = False
+    """whether its file defines the nodes, as services that restart by themselves and may differ between versions"""
+    chosen_workloads: tuple[str, ...] = ()
+    """the workloads that the user has listed, each of which should meet every fault"""
+    extra_faults: frozenset[str] = frozenset()
+    """the fault types and variants that its hunts inject besides those of every system"""
+    unusual_faults: frozenset[str] = frozenset()
+    """those that its hunts inject only if the user names them"""
     has_wal: bool = False
     """whether the nodes store their records in Splitbrain's write-ahead log, and so recover from any crash"""
     skipped_monitors: tuple[str, ...] = ()
@@ -83,9 +104,28 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     run_defaults: Mapping[str, Any] = {}
     """fields of a run that suit it better than the usual defaults"""
 
+    @property
+    def as_protocol(self) -> System:
+        """The protocol, for code that runs only if the system ``can_simulate``."""
+        assert self.protocol is not None, f"{self.name} has no state machine"
+        return self.protocol
+
     def places(self, nodes: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Return the names that faults and ``needs`` may use, each with its nodes: the groups, then the ``nodes``."""
         return {group.name: group.nodes for group in self.groups} | {node: (node,) for node in nodes}
+
+
+def description_of(source: System | Adapter) -> SystemUnderTest:
+    """Validate what a system says about itself, and describe it. Raises ValueError."""
+    check_claims(source)
+    match source:
+        case System():
+            return of_protocol(source)
+        case ComposeAdapter():
+            return of_compose(source)
+        case ClientFileAdapter():
+            return of_client_file(source)
+    return of_adapter(source)
 
 
 def of_protocol(system: System) -> SystemUnderTest:
@@ -105,7 +145,8 @@ def of_protocol(system: System) -> SystemUnderTest:
         "tolerates": frozenset(system.tolerates) | {name for name, has in implied.items() if has},
     }
     return SystemUnderTest(
-        **asdict(system) | completed,
+        **{name: getattr(system, name) for name in Claims.__struct_fields__} | completed,
+        name=system.name,
         protocol=system,
         stated=frozenset({"requests", "may_fail", "settle_s", "recovery_s"}),
         forwards=is_led,
@@ -116,20 +157,13 @@ def of_protocol(system: System) -> SystemUnderTest:
 
 
 def of_adapter(adapter: Adapter) -> SystemUnderTest:
-    """Describe a third-party system, given by an adapter or a client file. Raises ValueError."""
-    check_declarations(adapter)
+    """Describe a third-party system by its adapter."""
     recovery_s, may_fail, groups = adapter.recovery_s, adapter.may_fail, adapter.groups
-    stated: dict[str, object] = {
-        "may_fail": groups or adapter.may_fail,
-        "recovery_s": recovery_s,
-        "restart": recovery_s,
-    }
-    if isinstance(
-        adapter, SqlAdapter
-    ):  # our own client needs no trials, whose workloads would share its rows
-        stated["requests"] = adapter.requests
-    nodes = adapter.default_nodes if isinstance(adapter, ClientFileAdapter) else None
-    return of_program(
+    stated = {"may_fail": groups or may_fail, "recovery_s": recovery_s, "restart": recovery_s}
+    unusual = {"disk:read-only", *{"resource"}.difference(adapter.faults)}
+    if "power-loss" not in adapter.faults:  # it acknowledges writes before they are synced
+        unusual.add("disk:failed-sync")
+    return _of_programs(
         adapter.name,
         adapter=adapter,
         requests=frozenset(adapter.requests),
@@ -137,45 +171,65 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         version=adapter.version,
         tolerates=frozenset(adapter.tolerates),
         membership=adapter.membership,
-        **_of_groups(groups, constant(may_fail) if isinstance(may_fail, int) else may_fail or minority),
-        needs=adapter.needs if groups else None,
+        **_of_groups(groups, minority if may_fail is None else may_fail),
+        needs=adapter.needs,
         promises=adapter.promises,
         has_leader=adapter.reports_leader(),
-        recovery_s=None if recovery_s is None else constant(recovery_s),
+        recovery_s=recovery_s,
         stated=frozenset(name for name, value in stated.items() if value is not None),
-        embedded_file=adapter.embedded_file if isinstance(adapter, ClientFileAdapter) else None,
         helpers=adapter.helpers,
         max_clusters=adapter.max_clusters,
         is_probed=True,
         is_supervised=adapter.restart_s is not None,
-        has_client_file=isinstance(adapter, ClientFileAdapter),
-        clients_start_servers=isinstance(adapter, ClientFileAdapter) and adapter.clients_start_servers,
-        run_defaults={"nodes": nodes} if nodes and not groups else {},
+        has_client=True,
+        has_maintenance=adapter.has_maintenance(),
+        has_own_files=True,
+        extra_faults=frozenset({lose_reply.NAME, maintenance.NAME, "restart", *SWEEPS, *HOLDS}),
+        unusual_faults=frozenset(unusual),
     )
 
 
-def of_program(name: str, **known: Any) -> SystemUnderTest:
-    """Describe a system whose nodes are programs. ``known`` are its fields."""
-    unknown: dict[str, Any] = {
-        "build": _no_core,
-        "messages": None,
-        "records": None,
-        "requests": frozenset(),
-        "monitors": ("startup", "takeover", *LIVENESS),
-        "half_connected": False,
-        "checker_options": lambda _n, _config: {"startup_s": SILENT_S},
-    }
-    return SystemUnderTest(name=name, **unknown | known)
+def of_client_file(adapter: ClientFileAdapter) -> SystemUnderTest:
+    """Describe a third-party system by a user's file."""
+    sut = of_adapter(adapter)
+    sut = replace(
+        sut,
+        embedded_file=adapter.embedded_file,
+        has_leads_hook=sut.has_leader,
+        clients_start_servers=adapter.clients_start_servers,
+        run_defaults={"nodes": adapter.default_nodes} if adapter.default_nodes and not sut.groups else {},
+    )
+    if isinstance(
+        adapter, SqlAdapter
+    ):  # Our own client needs no trials, whose workloads would share its rows.
+        return replace(sut, stated=sut.stated | {"requests"})
+    return replace(sut, chosen_workloads=sut.workloads)
+
+
+def of_program(name: str) -> SystemUnderTest:
+    """Describe a program that speaks Maelstrom's protocol, and says nothing about itself."""
+    return _of_programs(name, may_keep_no_files=True, unusual_faults=frozenset({"disk"}))
+
+
+def _of_programs(name: str, **known: Any) -> SystemUnderTest:
+    """Describe a system whose nodes write no trace of their startup. ``known`` are further fields."""
+    return SystemUnderTest(
+        name=name,
+        monitors=("startup", "takeover", *LIVENESS),
+        half_connected=False,
+        checker_options=lambda _n, _config: {"startup_s": SILENT_S},
+        **known,
+    )
 
 
 def of_absent_protocol(name: str, roles: Roles) -> SystemUnderTest:
     """Describe the protocol of a stored run by the roles that the run recorded, without running the user's file."""
-    return of_program(name, roles=roles, forwards=roles.leader is not None, has_wal=True)
+    return _of_programs(name, roles=roles, forwards=roles.leader is not None, has_wal=True)
 
 
 def of_compose(adapter: ComposeAdapter) -> SystemUnderTest:
     """Describe a Compose file. With a client file it is a database like any other, and else an application."""
-    sut = of_adapter(adapter)
+    sut = replace(of_adapter(adapter), has_services=True)
     if adapter.has_client:
         return replace(sut, monitors=(*sut.monitors, "health"), run_defaults={"env": "docker"})
     return replace(
@@ -200,23 +254,14 @@ def _ordered_starts(adapter: ComposeAdapter) -> Iterator[tuple[str, str]]:
 
 
 def _of_groups(groups: Sequence[Group], may_fail: Callable[[int], int]) -> dict[str, Any]:
-    """Return the fields that follow from the groups. Raises ValueError if these are invalid."""
-    check_groups(groups)
+    """Return the fields that follow from the groups."""
     if not groups:
         return {"may_fail": may_fail}
-    if may_fail is not minority:
-        raise ValueError(
-            "may_fail: a system with groups states it for each one, as in Group(name, 3, may_fail=1)"
-        )
     return {
         "groups": tuple(groups),
         "may_fail": lambda _n: sum(group.may_fail for group in groups),
         "exemptions": Exemptions(stand_ins(groups)),
     }
-
-
-def _no_core(*_arguments: object) -> NoReturn:
-    raise NotImplementedError("only a protocol has a state machine")
 
 
 def _workload_names(names: Collection[str]) -> tuple[str, ...]:

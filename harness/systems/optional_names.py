@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.systems import maintenance
-from harness.systems.port import Adapter
 from nodes.description import Membership
 from nodes.promises import Promises
 from splitbrain_loader import BARE_NAMES, DECLARATIONS, UserFile
@@ -130,7 +129,7 @@ def settings_of(file: UserFile) -> dict[str, Any]:
     Prints a line for each other name that looks like a setting.
     """
     for name, value in file.settings.items():
-        if problem := _problem(name, value):
+        if problem := problem_with(name, value):
             if name in file.declared:
                 raise ValueError(f"{DECLARATIONS}: {problem}")
             raise ValueError(
@@ -140,14 +139,8 @@ def settings_of(file: UserFile) -> dict[str, Any]:
     return dict(file.settings)
 
 
-def check_declarations(adapter: Adapter) -> None:
-    """Raise ValueError if something that an adapter says about its system has the wrong form."""
-    for name in ("groups", "promises", "tolerates", "version", "workloads"):
-        if problem := _problem(name, getattr(adapter, name)):
-            raise ValueError(problem)
-
-
-def _problem(name: str, value: Any) -> str:
+def problem_with(name: str, value: Any) -> str:
+    """Say what is wrong with the form of a setting; "" if nothing is."""
     if name not in FORMS or FORMS[name].fits(value):
         return ""
     return f"{name}: expected {FORMS[name].expected}, got {_shown(value)}"

@@ -140,7 +140,7 @@ class RealQuestions:
         stated_fields = subject.choices.stated
         if "nodes" in space.system.run_defaults:
             stated_fields = stated_fields.union({"nodes"})
-        observed_failures = space.observed_failures if is_stack(subject.spec) else []
+        observed_failures = space.observed_failures if space.system.has_services else []
         space_of_change = replace(
             space,
             base=subject.unmarked(space.base),

@@ -14,8 +14,8 @@ from harness.errors import UsageError
 from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change, imported_names, is_splitbrain_file
 from harness.planning import checks, versions
 from harness.planning.reach import Reach
+from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.version_loader import PREFIX
-from nodes.description import System
 
 
 def reject_copies(change: Change, files: Collection[Path]) -> None:
@@ -82,10 +82,10 @@ def _is_local(package: str) -> bool:
     return all(distribution(name).read_text("direct_url.json") for name in owners)
 
 
-def reject_shared(change: Change, base: System) -> None:
+def reject_shared(change: Change, base: SystemUnderTest) -> None:
     """Raise UsageError if the base has loaded a changed module of the working tree, as by its path or a link."""
     fields = ("build", "messages", "records", *checks.FIELDS)
-    reach = Reach([getattr(base, name) for name in fields])
+    reach = Reach([getattr(base.as_protocol, name) for name in fields])
     loaded = {Path(namespace["__file__"]).resolve() for namespace, _ in reach.sources.values()}
     for edit in change.edits(loaded.intersection(change.files)):
         raise UsageError(

@@ -33,7 +33,7 @@ def is_wanted(space: SearchSpace) -> bool:
     """Return whether the hunt is free to choose large values, and the faults that follow them."""
     base = space.base
     is_limited = space.nemesis or base.upgrade_from or base.functions or VALUE_BYTES.name in base.options
-    return space.system.adapter is not None and WORKLOAD in space.workloads and not is_limited
+    return space.system.has_client and WORKLOAD in space.workloads and not is_limited
 
 
 def with_outcome(space: SearchSpace, why: str, say: Callable[[str], None]) -> SearchSpace:

@@ -16,7 +16,6 @@ from checkers.history import Op
 from harness.live.cluster import LiveCluster
 from harness.live.third_party.conversation import EXPECTED, AdapterChannel
 from harness.planning.plan import Plan
-from harness.planning.versions import is_stack
 from harness.systems.port import UNSERVED, RefusedError, blame
 from harness.systems.user_client import REJECTED
 from workloads.port import CallError
@@ -47,7 +46,7 @@ def applies_to(planned: Plan) -> bool:
     spec = planned.spec
     if planned.sut.exemptions.targets(planned.served, *FAULTS) != planned.served:
         return False
-    return not (spec.drivers or is_stack(spec) or planned.sut.clients_start_servers)
+    return not (spec.drivers or planned.sut.has_services or planned.sut.clients_start_servers)
 
 
 async def misreported(planned: Plan, cluster: LiveCluster, history: Sequence[Op]) -> Misreport | None:

@@ -32,14 +32,10 @@ def is_visible(planned: Plan) -> bool:
     """
     sut = planned.sut
     return (
-        sut.is_probed
+        sut.has_own_files
         and planned.spec.traits.has_native_processes
         and not (sut.embedded_file or sut.clients_start_servers)
     )
-
-
-def has_leads(planned: Plan) -> bool:
-    return planned.sut.has_client_file and planned.sut.has_leader
 
 
 def misplaced_data(cluster: LiveCluster, since: float) -> str:

@@ -172,7 +172,7 @@ def _prepare_real(
     ):
         if must_try_workloads:
             space, trials = _try_workloads(space, say, on_step, budget, trials_until, defers=defers)
-        if base.bin and not trials.wrote_files:
+        if space.system.may_keep_no_files and not trials.wrote_files:
             space = without_power_losses(space)
         if space.base.recovery_s is None:
             on_step(MEASURING_STEP)

@@ -180,16 +180,16 @@ async def _look(
         found.checked.append(DATA)  # without writes, only a mistake says something about the data
         found.mistakes.append(Mistake(DATA, misplaced))
     found.checked.append(REQUESTS)
-    probed = await register_probe.wrong_result(planned, cluster, history) if planned.sut.is_probed else ""
+    probed = await register_probe.wrong_result(planned, cluster, history) if planned.sut.has_client else ""
     cause = found.client_mistake = _client_mistake(planned, history, results)
-    has_leads = bool(writers) and planned.sut.is_probed and node_files_and_ports.has_leads(planned)
+    has_leads = bool(writers) and planned.sut.has_leads_hook
     wrong_leader = await node_files_and_ports.wrong_leader(planned, cluster, history) if has_leads else ""
     if wrong_leader:  # A follower that is taken for the leader fails the proof of service.
         results = [result for result in results if result.checker != "progress"]
     found.mistakes += (
         _with_stall(one, cluster) for one in _of_requests(planned, history, reason, results, probed, cause)
     )
-    if not (writers and planned.sut.is_probed):
+    if not (writers and planned.sut.has_client):
         return
     if has_leads:
         found.checked.append(HOOKS)
@@ -231,7 +231,7 @@ def _of_data(
 
 def _client_mistake(planned: Plan, history: Sequence[Op], results: list[Result]) -> str:
     """Name the mistake in a client file that explains why a history is not valid; "" if none is evident."""
-    if merge(results) == "valid" or not planned.sut.is_probed:
+    if merge(results) == "valid" or not planned.sut.has_client:
         return ""
     if wrong := client_mistakes.wrong_results(history):
         return wrong
@@ -266,7 +266,7 @@ def _of_requests(
         failure = shorten(why(results, "invalid"), FAILURE_MAX, placeholder=" ...")
         text = f"{planned.spec.workload} fails without faults ({failure}); {PROMISE_LESS}"
         yield Mistake(REQUESTS, text, is_of_setup=False)
-    elif planned.sut.is_probed:
+    elif planned.sut.has_client:
         for text in refusals:
             yield Mistake(REQUESTS, text, Severity.WARNING)
 

@@ -270,7 +270,7 @@ async def outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> tu
 
 
 def _reason_against(planned: Plan, history: list[Op], results: list[Result]) -> str:
-    if planned.sut.is_probed and merge(results) != "valid" and (mistake := text_for_integer(history)):
+    if planned.sut.has_client and merge(results) != "valid" and (mistake := text_for_integer(history)):
         return mistake
     unreadable = [result for result in results if result.reason == UNREADABLE]
     is_idle = planned.sut.is_application and not planned.spec.drivers

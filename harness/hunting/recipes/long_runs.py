@@ -94,7 +94,7 @@ def _perhaps_unhealed(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSp
 
 def _with_disk_variants(space: SearchSpace, spec: RunSpec) -> RunSpec:
     """Name a third-party system's disk faults by variant, as ``disk`` includes some that it need not tolerate."""
-    if "disk" not in spec.nemesis or space.nemesis or space.system.adapter is None:
+    if "disk" not in spec.nemesis or space.nemesis or not space.system.has_own_files:
         return spec
     return replace(spec, nemesis=[*(name for name in spec.nemesis if name != "disk"), *space.faults["disk"]])
 

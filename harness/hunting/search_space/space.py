@@ -41,12 +41,11 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade, rolls_back
 from harness.planning.versions import pinned
-from harness.systems.user_file import SqlAdapter
 from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
 from nemeses.fault import Fault
-from nemeses.types import disk, lose_reply, maintenance, upgrade
+from nemeses.types import disk, upgrade
 from workloads import drivers
 from workloads import registry as workloads
 
@@ -179,7 +178,12 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
     if _declares_no_drift(system, faults):
         unfit[DRIFT] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(
-        base, served, faults, may_lose, unfit=unfit, named_workloads=tuple(workload or _declared(system))
+        base,
+        served,
+        faults,
+        may_lose,
+        unfit=unfit,
+        named_workloads=tuple(workload or system.chosen_workloads),
     )
     space = replace(
         space, excluded=_excluded_by_options(base, (name for name in candidates if name not in served))
@@ -207,11 +211,6 @@ def _excluded_by_options(base: RunSpec, unrunnable: Iterable[str]) -> dict[str, 
     }
 
 
-def _declared(system: SystemUnderTest) -> Sequence[str]:
-    """Return the workloads that a user's file lists. Those of a SQL database all use its tables alike."""
-    return system.workloads if system.has_client_file and not isinstance(system.adapter, SqlAdapter) else ()
-
-
 def _declares_no_drift(system: SystemUnderTest, faults: dict[str, list[str]]) -> bool:
     return system.drift_ppm is not None and "clock" in faults and DRIFT not in faults["clock"]
 
@@ -233,7 +232,7 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
         usual = [f"{given}:{s.name}" for s in family.shapes if s.weight]
         usual = [variant for variant in usual if variant != FULL_COW]
         # For a third-party system, `disk` also means the variants that a hunt leaves out.
-        if given != "disk" or space.system.adapter is None:
+        if given != "disk" or not space.system.has_own_files:
             usual = space.faults.get(given) or usual
         named = [f"{given}:{shape.name}"] if shape else usual
         faults[given] = list(dict.fromkeys([*faults.get(given, ()), *named]))
@@ -243,7 +242,7 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
 def _unfit(system: SystemUnderTest) -> dict[str, str]:
     """Return the fault types and variants that do not apply to the system, each with the reason."""
     has_disk_faults = system.has_wal or any(shape.startswith("disk:") for shape in system.tolerates)
-    has_disk_errors = has_disk_faults or system.adapter is not None
+    has_disk_errors = has_disk_faults or system.has_own_files
     unfit: dict[str, str] = {}
     for name in nemeses.names():
         family = nemeses.get(name)
@@ -251,7 +250,7 @@ def _unfit(system: SystemUnderTest) -> dict[str, str]:
             unfit[name] = UNCLAIMED
         elif name == MEMBERSHIP and system.membership is None:
             unfit[name] = "the system declares no `membership` requests"
-        elif is_maintenance(name) and not (system.adapter and system.adapter.has_maintenance()):
+        elif is_maintenance(name) and not system.has_maintenance:
             unfit[name] = "the system declares no `maintenance` operations"
         for shape in () if name in unfit else (shape for shape in family.shapes if shape.weight):
             variant = f"{name}:{shape.name}"
@@ -270,18 +269,11 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     A seed must keep its runs, so a hunt does not gain a fault when an environment does, or when one is added.
     """
     hunted = {*nemeses.FAMILIES, *nemeses.SIMULATED, upgrade.NAME}
-    variants = {*crash_points.SWEEPS, *crash_points.HOLDS}
-    if system.adapter is not None:
-        hunted |= {lose_reply.NAME, maintenance.NAME, "restart"}
-        hunted -= {"resource"}.difference(system.adapter.faults)
-        variants = {"disk:read-only"}
-        if "power-loss" not in system.adapter.faults:  # it acknowledges writes before they are synced
-            variants.add("disk:failed-sync")
-    elif system.protocol is None:
-        hunted.remove("disk")
-        if "kill" in system.promises.skip_faults:  # it promises no durability
-            hunted.remove("power-loss")
-    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER, FULL_COW}
+    others = set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted
+    variants = {*crash_points.SWEEPS, *crash_points.HOLDS, TAMPER, FULL_COW}
+    if system.may_keep_no_files and "kill" in system.promises.skip_faults:  # it promises no durability
+        others.add("power-loss")
+    return (others | variants) - system.extra_faults | system.unusual_faults
 
 
 def without_power_losses(space: SearchSpace) -> SearchSpace:

@@ -35,7 +35,9 @@ def _plain(value: Any) -> Any:
 def open_settings(space: SearchSpace) -> dict[str, Any]:
     """Return the defaults of the settings that the user has not fixed."""
     fixed = space.base.options.get("config", {})
-    return {name: value for name, value in default_settings(space.system).items() if name not in fixed}
+    return {
+        name: value for name, value in default_settings(space.system.as_protocol).items() if name not in fixed
+    }
 
 
 def varied_settings(space: SearchSpace, spec: RunSpec) -> dict[str, int]:

@@ -25,7 +25,7 @@ def sources(space: SearchSpace) -> dict[str, Path]:
     """Return the files, by relative name, of the packages that define the protocol's core and its base classes."""
     if Coverage.current() is not None:  # a second measurement would suspend the first, such as pytest's --cov
         return {}
-    spec, system = space.base, space.system
+    spec, system = space.base, space.system.as_protocol
     core = system.core(spec.member_names()[0], spec.member_names(), (), None, spec.options.get("config", {}))
     # A module that holds only invariants is no part of the protocol.
     checks = {make.__module__ for make in system.step_invariants} - {k.__module__ for k in type(core).__mro__}

@@ -130,7 +130,9 @@ def _explored(spec: RunSpec, made: Made, draws: Stream, collector: FeatureCollec
     if rounds_of(spec) is None:  # time jumps in rounds, so they say nothing about the rates of messages
         made.corpus.sent += sent
         made.corpus.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
-    add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
+    add_counts(
+        made.totals.messages, {**dict.fromkeys(message_types(planned.sut.as_protocol.messages), 0), **sent}
+    )
     add_counts(made.totals.points, Counter(_points(recording.history)))
     if collector is not None and collector.differs:
         made.differing.add(spec.seed)

@@ -38,7 +38,7 @@ class FeatureCollector:
         self._spec = spec
         self._shadow = None
         if base is not None:
-            self._shadow = Shadow(spec, under_test(replace(spec, version=base, invariants=[])))
+            self._shadow = Shadow(spec, under_test(replace(spec, version=base, invariants=[])).as_protocol)
         self._steps = 0
         self._differences: dict[Hashable, list[StepTime]] = defaultdict(list)
         self._fields: dict[Hashable, list[StepTime]] = {}

@@ -56,17 +56,17 @@ def _adopt_failures_of_other_version(results: list[Result], run: CheckedRun) -> 
     return with_other_version(run.planned.spec, results, run.input_of)
 
 
-# The next four adjustments apply only to third-party systems, whose nodes the harness probes (``is_probed``).
+# The next four adjustments apply only to third-party systems, whose own client code may be mistaken.
 
 
 def _flag_inactive_clients(results: list[Result], run: CheckedRun) -> list[Result]:
-    if not run.planned.sut.is_probed:
+    if not run.planned.sut.has_client:
         return results
     return [with_client_activity(result, run.ops, run.planned.spec) for result in results]
 
 
 def _hint_at_durability(results: list[Result], run: CheckedRun) -> list[Result]:
-    if not run.planned.sut.is_probed:
+    if not run.planned.sut.has_client:
         return results
     allowance = allowance_ns(results)
     results = [with_restart_hint(result, run.record) for result in results]
@@ -76,13 +76,13 @@ def _hint_at_durability(results: list[Result], run: CheckedRun) -> list[Result]:
 
 
 def _hint_at_wrong_failures(results: list[Result], run: CheckedRun) -> list[Result]:
-    if not run.planned.sut.is_probed:
+    if not run.planned.sut.has_client:
         return results
     return [with_failure_hint(result, run.input_of(result.checker)) for result in results]
 
 
 def _hint_at_wrong_types(results: list[Result], run: CheckedRun) -> list[Result]:
-    if not run.planned.sut.is_probed:
+    if not run.planned.sut.has_client:
         return results
     return [with_type_hint(result, run.ops) for result in results]
 

@@ -36,10 +36,10 @@ def test_short_runs_vary_every_setting(system):
     space, runs = space_of(system), Counter()
     for seed in range(100):
         spec = short_run(space, seed)
-        space.system.check(None, spec.options["config"], spec.member_names())
+        space.system.as_protocol.check(None, spec.options["config"], spec.member_names())
         runs.update(varied_settings(space, spec))
     assert len(runs) > 10
-    assert [name for name in default_settings(space.system) if not runs[name]] == []
+    assert [name for name in default_settings(space.system.as_protocol) if not runs[name]] == []
 
 
 def test_some_short_runs_have_two_byzantine_nodes():

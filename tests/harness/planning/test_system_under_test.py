@@ -1,19 +1,29 @@
 """Every kind of system resolves to one description, and the rest of the harness never asks for the kind."""
 
+import os
 import re
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
+from harness.campaigns.calibration.single_run import plan_of
+from harness.planning import system_under_test
+from harness.planning.fields import resolve
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
-from harness.planning.system_under_test import of_adapter
+from harness.planning.system_under_test import description_of
 from harness.systems.port import Adapter
+from nodes.systems import SYSTEMS
+from splitbrain import Group, System
+from tests.harness.hunting.scripted_hunts import CLIENT as DATABASE
+from tests.harness.planning import shards
 from tests.harness.planning.user_files import client_file
 
 HARNESS = Path(__file__).parents[3] / "harness"
 KIND = re.compile(
     r"\b(planned|subject|sut)\.(system|protocol|adapter)\b"
+    r"|\bsystem\.(protocol|adapter)\b|isinstance\(.*Adapter\)"
     r"|\.bin is (not )?None"
     r"|system_registry import .*\b(adapter|described|protocol)\b"
 )
@@ -23,7 +33,7 @@ def test_only_planning_and_the_environments_know_the_kind_of_system():
     asking = [
         f"{path.relative_to(HARNESS)}: {found[0]}"
         for path in HARNESS.rglob("*.py")
-        if path.relative_to(HARNESS).parts[0] not in ("planning", "sim", "live", "vm")
+        if path.relative_to(HARNESS).parts[0] not in ("planning", "systems", "sim", "live", "vm")
         if (found := KIND.search(path.read_text()))
     ]
     assert asking == []
@@ -54,7 +64,7 @@ def adapter_with(**declared):
 
 
 def test_an_adapter_declares_faults_and_workloads():
-    sut = of_adapter(adapter_with(tolerates={"disk:lost"}, workloads=["lin-kv"]))
+    sut = description_of(adapter_with(tolerates={"disk:lost"}, workloads=["lin-kv"]))
     assert (sut.tolerates, sut.workloads) == ({"disk:lost"}, ("register",))
 
 
@@ -62,4 +72,46 @@ def test_an_adapter_declares_faults_and_workloads():
 @pytest.mark.parametrize("value", [2, lambda _self: True])
 def test_an_adapters_declaration_of_another_form_is_rejected(name, value):
     with pytest.raises(ValueError, match=f"^{name}: expected"):
-        of_adapter(adapter_with(**{name: value}))
+        description_of(adapter_with(**{name: value}))
+
+
+@pytest.mark.parametrize(
+    ("claims", "word"),
+    [
+        ({"needs": len}, "needs"),
+        ({"groups": [Group("a"), Group("a")]}, "twice"),
+        ({"groups": [Group("a", faults=False)]}, "stand-in"),
+        ({"groups": [Group("a", 3)], "may_fail": 1}, "may_fail"),
+        ({"promises": {"consistency": "eventual"}}, "promises"),
+    ],
+)
+def test_a_protocol_and_an_adapter_get_the_same_error_for_the_same_claim(claims, word):
+    errors = []
+    for source in (replace(shards.SYSTEM, **{"groups": (), "needs": None} | claims), adapter_with(**claims)):
+        with pytest.raises(ValueError, match=word) as raised:
+            description_of(source)
+        errors.append(str(raised.value))
+    assert errors[0] == errors[1]
+
+
+@pytest.mark.parametrize(
+    "text", [DATABASE, Path(shards.__file__).read_text()], ids=["client file", "protocol"]
+)
+def test_a_system_is_validated_once_until_its_file_changes(tmp_path, monkeypatch, text):
+    validated = []
+    monkeypatch.setattr(system_under_test, "check_claims", validated.append)
+    file = tmp_path / "system.py"
+    file.write_text(text)
+    for seed in (1, 2):
+        planned = plan_of(resolve({"system": str(file), "nemesis": "kill", "seed": seed}))
+    assert len(validated) == 1
+    os.utime(file, ns=(1, 1))
+    assert under_test(planned.spec) is not planned.sut
+    assert len(validated) == 2
+
+
+def test_only_a_protocol_has_a_state_machine():
+    assert under_test(RunSpec()).as_protocol is SYSTEMS["raft"]
+    etcd = under_test(RunSpec(system="etcd"))
+    assert not isinstance(etcd, System)
+    assert not hasattr(etcd, "build")

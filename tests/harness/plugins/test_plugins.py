@@ -78,7 +78,9 @@ def test_the_same_as_processes(tmp_path: Path) -> None:
 
 
 def test_a_monitor_that_is_no_checker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(UsageError, match=r"'chair' .*monitor 'memory'"):
+    # Another test may have validated this system while the checker was installed.
+    monkeypatch.setattr("harness.planning.system_registry._described", {})
+    with pytest.raises(UsageError, match=r"chair.*monitor 'memory'"):
         played(monkeypatch, CHAIR, tmp_path / "run")
 
 

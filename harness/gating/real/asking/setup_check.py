@@ -8,7 +8,6 @@ from harness.errors import UsageError
 from harness.gating.answers import Finding
 from harness.gating.real.shared_state import Bench
 from harness.hunting.preparing.setup_mistakes import RESTART, START, Severity, examine
-from harness.planning.versions import is_stack
 from splitbrain_io.console import say
 
 
@@ -19,7 +18,7 @@ def findings(bench: Bench) -> list[Finding]:
     """
     space = bench.prepared.space
     change_has_failed = bench.has_failed and not bench.base_failure
-    if change_has_failed or is_stack(bench.subject.spec) or not space.system.is_probed:
+    if change_has_failed or space.system.has_services or not space.system.has_client:
         return []
 
     unserved_workloads = [name for name in space.workloads if name in bench.prepared.trials.unserved]

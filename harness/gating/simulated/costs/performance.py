@@ -61,8 +61,8 @@ from harness.gating.versions.edits import Edit
 from harness.limitations import Kind, Limitation
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_under_test import SystemUnderTest
 from harness.storage.store import slug
+from nodes.description import System
 from splitbrain_io.english import count, listing
 
 IDENTICAL_PAIRS = 2
@@ -198,7 +198,7 @@ def answer(
         return Answer(
             summary="Performance was not measured.", limitations=[Limitation(Kind.NOT_COMPARABLE, why)]
         )
-    has_new_fields = _count_fields(new) > _count_fields(old)
+    has_new_fields = _count_fields(new.as_protocol) > _count_fields(old.as_protocol)
     field_bytes = FIELD_BYTES if has_new_fields else 0
     short: list[_ShortTrial] = []
     for setup in chosen:
@@ -223,7 +223,7 @@ def answer(
     long_results = resource_decision.worst(long).values()
     ranking = paired_runs.ranked([*short_results, *long_results])
 
-    warnings = [*resource_decision.possible_leaks(long, new), *unmeasured, *stress.errors()]
+    warnings = [*resource_decision.possible_leaks(long, new.as_protocol), *unmeasured, *stress.errors()]
     limitations = list(stress.weaknesses())
     still_open = paired_runs.undecided([*short, *long], ranking)
     if still_open:
@@ -299,7 +299,7 @@ def _measure_in_time[T](measure_both: Callable[[], T], left_s: float) -> T | Job
         return JobError(one_line(f"{type(e).__name__}: {e}"), "")
 
 
-def _count_fields(system: SystemUnderTest) -> int:
+def _count_fields(system: System) -> int:
     """Return the number of fields in a protocol's messages, and in the classes inside them."""
     pending: list[object] = [type_info(system.messages)]
     seen_classes: set[type] = set()

@@ -151,7 +151,7 @@ def _follow_leaks(spec: RunSpec, scenario: str, brief: Pair, measure: Callable[[
 
 def _excused(spec: RunSpec, scenario: str, old: Usage, new: Usage) -> set[Holder]:
     """Return the attributes whose growth in this run is no evidence of a leak."""
-    before, after, system = old.sizes[-1].memory, new.sizes[-1].memory, under_test(spec)
+    before, after, system = old.sizes[-1].memory, new.sizes[-1].memory, under_test(spec).as_protocol
     # Faults are too rare to fill a cache.
     excused = {one for one in gaining(old.sizes, new.sizes, is_exact=True) if has_limit(system, *one)}
     if scenario == NEW_MEMBERS:  # a protocol may remember each former member

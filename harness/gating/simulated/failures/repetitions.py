@@ -113,7 +113,7 @@ class FailureOrigins(SimulatedExperiment):
 def in_version(spec: RunSpec, version: str) -> RunSpec:
     """Return the same run for another version, without the settings that it does not know. Raises UsageError."""
     converted = replace(spec, version=version)
-    system = under_test(converted)
+    system = under_test(converted).as_protocol
     # If the settings cannot be converted, that version cannot execute the run, and so does not fail it.
     with suppress(UsageError):
         _bug, settings = old_settings(converted, system)

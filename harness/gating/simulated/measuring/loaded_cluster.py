@@ -112,7 +112,7 @@ class LoadedCluster:
         self._defect = ""
         self.cluster = SimCluster(
             replace(spec, options={**spec.options, "short": True}),  # nodes then do not measure their state
-            replace(planned.sut, invariants=(), step_invariants=()),
+            replace(planned.sut.as_protocol, invariants=(), step_invariants=()),
             planned.streams,
             observers=[self._observe],
             parts=(make_node, link_maker(spec)),

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from harness.gating.simulated.mutation.operators import Mutant
 from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
 from harness.gating.simulated.mutation.selection import Target
-from nodes.description import System
+from nodes.description import Claims
 
 ADVICE = {
     "`durable` for what must survive a restart": ("persist", "sync", "after=", "recover", "replay", "store"),
@@ -19,11 +19,11 @@ ADVICE = {
 FUNCTIONS_MAX = 2
 
 
-def has_invariants(system: System) -> bool:
+def has_invariants(system: Claims) -> bool:
     return bool(system.invariants or system.step_invariants)
 
 
-def advice(system: System, outcomes: Mapping[Target, MutantResult]) -> str:
+def advice(system: Claims, outcomes: Mapping[Target, MutantResult]) -> str:
     """Return two sentences, or "" if the protocol has invariants or no mutant that ran has survived."""
     functions: dict[str, dict[str, None]] = {}
     for target, outcome in outcomes.items():

@@ -56,7 +56,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
 
     With ``host_changed``, the change edits code that a simulation shares between versions or does not run.
     """
-    old, new = inquiry.systems
+    old, new = (system.as_protocol for system in inquiry.systems)
     try:
         breaks = _Breaks(inquiry, new, differences(old, new))
     except (TypeError, NameError) as e:

@@ -104,7 +104,7 @@ def recovery_events(draft: Draft) -> list[RecoveryEvent]:
         ]
 
     possible = [ELECTION] if has_elections(space) else []
-    if space.system.adapter is not None:
+    if space.system.has_own_files:
         possible += [FAILED_WRITE, RENAMED_FILE]
     limited = (RecoveryEvent(one.trigger, allowed(one.firsts), allowed(one.seconds)) for one in possible)
     return [one for one in limited if one.firsts and one.seconds]

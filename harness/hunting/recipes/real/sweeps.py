@@ -120,7 +120,7 @@ def holds_run(space: SearchSpace, seed: int, number: int) -> RunSpec:
 
 def obstacle(space: SearchSpace) -> str:
     """Return why a hunt of a third-party system cannot sweep over crash points, or "" if nothing prevents it."""
-    if space.system.adapter is None or space.nemesis:
+    if not space.system.has_own_files or space.nemesis:
         return ""
     planned = looked_up(replace(space.base, workload=space.workloads[0]))
     return planned.environment.support(planned).missing(planned, [PointPort])

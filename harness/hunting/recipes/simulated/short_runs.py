@@ -24,6 +24,7 @@ from harness.planning.run_options import MALFORMED, SEED_MAX, UNUSUAL_DATA, VALU
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import upgraded_from
+from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
 from nemeses.aiming import without_leader
@@ -34,7 +35,7 @@ from nemeses.permanent import permanent_faults, successive_deaths
 from nemeses.types import request, step
 from nemeses.types.clock import within_drift
 from nemeses.types.disk import LOST_SNAPSHOTS
-from nodes.description import Draws, System, no_tuning
+from nodes.description import Draws, no_tuning
 from nodes.type_hints import alternatives
 from workloads import registry as workloads
 
@@ -256,7 +257,7 @@ def _writes(name: str) -> bool:
 
 
 def short_settings(
-    draws: Stream, spec: RunSpec, system: System, *, retries: bool, small: bool = True
+    draws: Stream, spec: RunSpec, system: SystemUnderTest, *, retries: bool, small: bool = True
 ) -> tuple[dict[str, Any], float, float]:
     """Choose the run's options. Return them with the recovery time and the least time that a client must wait."""
     options: dict[str, Any] = {
@@ -284,7 +285,7 @@ def short_settings(
     aside = Streams(spec.seed).stream("node settings")
     if system.per_node and small and spec.upgrade_from is None and aside.chance(PER_NODE_PPM):
         choose = partial(tuned_config, spec, system, aside, trip_us, sync_us, small=True)
-        options["node_config"] = random_node_settings(spec, system, config, choose)
+        options["node_config"] = random_node_settings(spec, system.as_protocol, config, choose)
     # Linearizability holds if it holds for each key. Weaker or sharded systems can go wrong between keys.
     count = draws.between(1, 3) if is_weak(system) or system.groups else 1
     keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
@@ -301,13 +302,13 @@ def short_settings(
     return options, recovery_s, answer_s
 
 
-def is_declared(spec: RunSpec, system: System, field: str) -> bool:
+def is_declared(spec: RunSpec, system: SystemUnderTest, field: str) -> bool:
     """Return whether the protocol sets a field of ``System``, and the earlier version of an upgrade sets it alike."""
     value = getattr(system, field)
     return value not in (None, False) and value == getattr(upgraded_from(spec) or system, field)
 
 
-def _unusual_data(spec: RunSpec, system: System) -> dict[str, int]:
+def _unusual_data(spec: RunSpec, system: SystemUnderTest) -> dict[str, int]:
     """Choose the options for unusual data. They leave the seed's other choices as they are."""
     draws = Streams(spec.seed).stream("unusual data")
     if not is_declared(spec, system, "any_data") or not draws.chance(UNUSUAL_PPM):
@@ -316,14 +317,16 @@ def _unusual_data(spec: RunSpec, system: System) -> dict[str, int]:
     return options | {MALFORMED.name: RARE_REQUESTS} if draws.chance(RARE_PPM) else options
 
 
-def _small_for_size(system: System, size: int, draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+def _small_for_size(
+    system: SystemUnderTest, size: int, draws: Draws, config: Mapping[str, Any]
+) -> dict[str, Any]:
     """Choose small limits, but none in bytes that would take hundreds of messages for a value of ``size``."""
     limits = system.small(draws, config)
     sizes = (name for name in limits if type(limits[name]) is int and ("bytes" in name or "chars" in name))
     return limits | {name: max(limits[name], min(size // PIECES_MAX, PIECE_BYTES_MAX)) for name in sizes}
 
 
-def keeps_sessions(system: System, config: dict[str, Any]) -> bool:
+def keeps_sessions(system: SystemUnderTest, config: dict[str, Any]) -> bool:
     """Return whether sessions outlast a short run by far, so that its clients may retry at any time."""
     return system.session_s is None or system.session_s(config) >= SESSION_S_MIN
 
@@ -563,7 +566,7 @@ class ShortSchedule:
     def _traps(self) -> Iterator[Fault]:
         """Draw faults at single steps. Every type of message is as likely as any other, however rarely it is sent."""
         draws, shapes = self._draws, self._shapes.get(step.FAMILY.name)
-        kinds = (*message_types(self._system.messages), step.ANY, step.ANY)
+        kinds = (*message_types(self._system.as_protocol.messages), step.ANY, step.ANY)
         for _ in range(weighted(draws, TRAPS) if shapes else 0):
             assert shapes is not None
             shape = weighted(draws, shapes)

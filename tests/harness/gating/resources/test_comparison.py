@@ -108,7 +108,7 @@ def test_a_leak_beside_a_growing_attribute_gets_a_warning(limit, warnings):
     new = [one._replace(memory=one.memory + Counter({small: 16 * min(limit, one.operations)})) for one in old]
     trial = LongTrial(CostSetup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))), measure_pair, {})
     trial.add(0, (Usage(sizes=old), Usage(sizes=new)))
-    found = resource_decision.possible_leaks([trial], under_test(trial.setup.spec))
+    found = resource_decision.possible_leaks([trial], under_test(trial.setup.spec).as_protocol)
     assert [bool(one.places) for one in found] == [True] * warnings
 
 
