@@ -13,7 +13,6 @@ from splitbrain_loader.names import own_packages
 def _tune_for_check() -> None:
     """Skip work that is a large part of a short check. Other commands pass their environment on to nodes."""
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # numpy would start a thread for each core
-    atexit.register(gc.freeze)  # no last collection
 
 
 def _exit_if_overwritten() -> None:
@@ -29,6 +28,8 @@ def main() -> int:
     gc.set_threshold(30_000)  # imports make many objects and little garbage
     if sys.argv[1:2] == ["check"]:
         _tune_for_check()
+    if sys.argv[1:2] in (["check"], ["test"]):
+        atexit.register(gc.freeze)  # no last collection
     with own_packages():
         from harness import cli  # noqa: PLC0415
 
