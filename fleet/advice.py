@@ -15,6 +15,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from splitbrain_io.english import count
 from splitbrain_io.errors import UsageError
 
 Strategy = Literal["raft", "gossip", "hybrid", "tendermint"]
@@ -75,14 +76,14 @@ class Advice(msgspec.Struct, frozen=True):
     def headline(self) -> str:
         protocol = self.strategy if self.strategy in ("gossip", "hybrid") else self.strategy.capitalize()
         voters = f" with {self.voters} voters" if self.strategy == "hybrid" else ""
-        return f"{_count(self.members, f'{protocol} node')}{voters}, for {self.serves}"
+        return f"{count(self.members, f'{protocol} node')}{voters}, for {self.serves}"
 
 
 def advise(needs: Requirements) -> Advice:
     """Return the simplest cluster that meets the requirements. Raises UsageError with the reason if none does."""
     if needs.machines is not None and (needs.survive or 0) >= needs.machines:
         raise UsageError(
-            f"advise: --survive {needs.survive}: you have only {_count(needs.machines, 'machine')}, and at "
+            f"advise: --survive {needs.survive}: you have only {count(needs.machines, 'machine')}, and at "
             "least one must survive to serve requests"
         )
     load = 2 * needs.agents / CHANGE_EVERY_S
@@ -141,7 +142,7 @@ def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
     spare = members - voters
     reasons = [
         f"tasks and locks use Raft; {_explain_majority(voters, 'voter')}",
-        f"a dead voter is replaced automatically, because the fleet has {_count(spare, 'spare machine')}"
+        f"a dead voter is replaced automatically, because the fleet has {count(spare, 'spare machine')}"
         if spare
         else "add a spare machine so that a dead voter can be replaced automatically",
         "notes use gossip and stay writable during a partition, but claims need a majority of the voters",
@@ -191,7 +192,7 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
     if (n := needs.machines) is not None and n < members:
         raise UsageError(
             f"advise: --liars {needs.liars} needs {members} machines with one node each. With "
-            f"{_count(n, 'machine')}, {_only((n - 1) // 3)} may be Byzantine or down, because more than "
+            f"{count(n, 'machine')}, {_only((n - 1) // 3)} may be Byzantine or down, because more than "
             "two thirds must work correctly."
         )
     reasons = [
@@ -217,7 +218,7 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
 def _check_majority(option: str, needs: Requirements, voters: int) -> None:
     if (n := needs.machines) is not None and n < voters:
         raise UsageError(
-            f"advise: {option} needs {voters} machines with one node each. With {_count(n, 'machine')}, "
+            f"advise: {option} needs {voters} machines with one node each. With {count(n, 'machine')}, "
             f"{_only((n - 1) // 2)} can fail, because a majority must stay up."
         )
 
@@ -227,12 +228,8 @@ def _explain_majority(voters: int, noun: str) -> str:
     return f"the fleet can lose {lost} of its {voters} {noun}s, because the remaining {noun}s still form a majority"
 
 
-def _count(count: int, noun: str) -> str:
-    return f"{count} {noun}{'s' if count > 1 else ''}"
-
-
-def _only(count: int) -> str:
-    return f"only {count}" if count else "none"
+def _only(number: int) -> str:
+    return f"only {number}" if number else "none"
 
 
 def _explain_load(needs: Requirements, load: float) -> str:

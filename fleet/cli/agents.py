@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from fleet.cli import removed
-from fleet.cli.status import board, columns
+from fleet.cli.status import board, table
 from fleet.client import Fleet
 from fleet.errors import Refused
 from fleet.folder import locate, read_identity
@@ -100,5 +100,5 @@ def list_agents() -> int:
     with board("agents list") as fleet:
         agents = fleet.request("agents")["agents"]
     rows = [(a["name"], "revoked" if a["revoked"] else "valid", str(a["rejected"])) for a in agents]
-    say("\n".join(columns(("agent", "key", "rejected"), rows)) if rows else "this board has no identities")
+    say("\n".join(table(("agent", "key", "rejected"), rows)) if rows else "this board has no identities")
     return OK

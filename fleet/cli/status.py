@@ -33,6 +33,7 @@ from fleet.overview import (
 from fleet.stuck import STOPPED
 from fleet.worker import PATIENCE_S
 from nodes.files import write_atomically
+from splitbrain_io.columns import columns
 from splitbrain_io.console import console, say, say_error
 from splitbrain_io.errors import INVALID, OK, UsageError, one_line
 
@@ -234,7 +235,7 @@ def lines(overview: Overview) -> list[str]:
     cells = [(m.name, m.role, m.lag, m.client, m.height)[:width] for m in overview.members]
     rows = [tuple("-" if cell is None else str(cell) for cell in row) for row in cells]
     proved = [f"BYZANTINE: {name} signed conflicting votes; replace it" for name in overview.byzantine]
-    return [*output, "", *columns(("node", "role", "behind", "clients", "height")[:width], rows), *proved]
+    return [*output, "", *table(("node", "role", "behind", "clients", "height")[:width], rows), *proved]
 
 
 def _hybrid_lines(topology: Topology) -> list[str]:
@@ -280,7 +281,7 @@ def _hybrid_lines(topology: Topology) -> list[str]:
         output.append("a machine that is not admitted gets no vote until `fleet agents admit MACHINE`")
     if topology.last_replacement:
         output.append(f"last replacement: {one_line(topology.last_replacement)}")
-    output += ["", *columns(("machine", "role", "state", "clients", "agents"), rows)]
+    output += ["", *table(("machine", "role", "state", "clients", "agents"), rows)]
     return output + [f"and {len(dead) - ROWS_MAX} more dead"] * (len(dead) > ROWS_MAX)
 
 
@@ -296,12 +297,12 @@ def _board_lines(overview: Overview) -> list[str]:
             (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), summary(work.what))
             for work in overview.work[:ROWS_MAX]
         ]
-        output += ["", *columns(("task", "held by", "for", "try", "what"), rows)]
+        output += ["", *table(("task", "held by", "for", "try", "what"), rows)]
         if len(overview.work) > ROWS_MAX:
             output.append(f"and {len(overview.work) - ROWS_MAX} more")
     if overview.locks:
         locks = [(lock.name, lock.holder, f"{lock.seconds:.0f} s") for lock in overview.locks[:ROWS_MAX]]
-        output += ["", *columns(("lock", "held by", "for"), locks)]
+        output += ["", *table(("lock", "held by", "for"), locks)]
         if len(overview.locks) > ROWS_MAX:
             output.append(f"and {len(overview.locks) - ROWS_MAX} more")
     if overview.ready:
@@ -327,13 +328,8 @@ def _board_lines(overview: Overview) -> list[str]:
     return output
 
 
-def columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
-    rows = [tuple(map(one_line, row)) for row in rows]
-    widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
-    return [
-        "  ".join(word.ljust(width) for word, width in zip(row, widths, strict=True)).rstrip()
-        for row in (headers, *rows)
-    ]
+def table(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
+    return columns([headers, *(tuple(map(one_line, row)) for row in rows)])
 
 
 def join_names(names: list[str], total: int) -> str:

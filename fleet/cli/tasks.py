@@ -17,9 +17,9 @@ from fleet.cli.status import (
     as_text,
     blocked_by,
     board,
-    columns,
     join_names,
     summary,
+    table,
     usage_errors,
 )
 from fleet.client import Claim, Fleet
@@ -163,8 +163,8 @@ def list_tasks(
         (t["name"], t["state"], str(t["priority"]), str(t["tries"]), _why(t), summary(t["what"]))
         for t in tasks
     ]
-    table = columns(("task", "state", "priority", "try", "holder/blockers/reason", "what"), rows)
-    for line in map(as_text, tasks) if json else table if tasks else ["no tasks"]:
+    lines = table(("task", "state", "priority", "try", "holder/blockers/reason", "what"), rows)
+    for line in map(as_text, tasks) if json else lines if tasks else ["no tasks"]:
         say(line)
     if page.total > len(tasks) == limit:
         typer.echo(f"and {page.total - len(tasks)} more; use --limit 0 to list all tasks", err=True)
