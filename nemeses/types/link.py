@@ -224,5 +224,7 @@ FAMILY = Family(
     shrinking=Shrinking(parts=_on_one_link, works=_works),
     evidence="a message was lost, delayed or otherwise altered",
     details="The fault affects all links to and from its targets, and overlapping faults add up. For a "
-    "third-party system, link faults require `/dev/net/tun`, and root unless it runs in containers.",
+    "third-party system, link faults require `/dev/net/tun`, and root unless it runs in containers. They act on IPv4 "
+    "packets, including multicast and broadcast. A run warns if the kernel lacks the iptables modules for those two, "
+    "as the guest of `--env vm` does.",
 )

@@ -210,7 +210,7 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
         "networks": networks,
         "sysctls": {key: sysctls.pop(key) for key in list(sysctls) if key.startswith("net.")},
         "ports": [{"target": agent.PORT, "host_ip": "127.0.0.1"}],
-        "cap_add": ["NET_ADMIN"],
+        "cap_add": ["NET_ADMIN", "NET_RAW"],
         "devices": ["/dev/net/tun"] if run.needs_tun else [],
     }
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.live.hosts.host import Machine
 from harness.live.operators import Operator
+from splitbrain_io.english import listing, were
 
 RETRY_S = 1.0
 
@@ -29,7 +30,11 @@ class LostHosts(Operator):
 
     def figures(self) -> dict[str, Any]:
         hosts = [self._machines[node].name for node in sorted(self._ever)]
-        return {"lost_hosts": hosts} if hosts else {}
+        warning = (
+            f"{listing(hosts)} {were(hosts)} out of reach during the run, so a node counted as down, and was "
+            "neither disturbed nor checked meanwhile; check the connection, and repeat the run"
+        )
+        return {"warnings": [warning]} if hosts else {}
 
     async def _restart(self, node: str) -> None:
         while node in self.nodes:

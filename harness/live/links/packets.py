@@ -3,7 +3,7 @@
 Each node's network namespace gets a TUN device owned by the harness. While a link has a fault, its packets are
 routed through these devices in both directions, and the harness delays, drops, duplicates, reorders, corrupts or
 throttles them. Addresses are unchanged, so TCP connections survive and retransmit. Traffic on other links stays in
-the kernel. Lost replies (lost_replies.py) use the same path.
+the kernel. Multicast (multicast.py) and lost replies (lost_replies.py) use the same path.
 
 This needs root and /dev/net/tun, but no kernel module for traffic control (netem).
 """
@@ -12,22 +12,26 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import struct
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
-from itertools import combinations
+from itertools import combinations, permutations
 from pathlib import Path
 
 from harness.errors import UsageError
 from harness.live.links.lost_replies import LostReplies
+from harness.live.links.multicast import Multicast, as_sent
 from harness.live.links.namespace_proxy import inside
 from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules, arrivals, damaged
 from harness.live.privileges import is_privileged
+from harness.live.third_party import agent
 from harness.planning.random_streams import Streams
 from nemeses.types.lose_reply import CLIENTS
 
@@ -36,8 +40,8 @@ TUN = Path("/dev/net/tun")
 TUNSETIFF = 0x400454CA
 IFF_TUN, IFF_NO_PI = 0x0001, 0x1000
 IPV4 = 4
-HEADER, TARGET = 20, slice(16, 20)
-"""in an IPv4 packet: the length of a header without options, and the destination address"""
+HEADER, SOURCE, TARGET = 20, slice(12, 16), slice(16, 20)
+"""in an IPv4 packet: the length of a header without options, and the addresses"""
 PACKET_MAX = 65535
 BURST = 64
 """how many packets of one node to read before the other nodes get their turn"""
@@ -81,24 +85,31 @@ class Packets(Wires):
         self._diverted: set[frozenset[str]] = set()
         """pairs of nodes whose packets the harness carries"""
         self._turn = asyncio.Lock()
+        self._raw_sockets: list[socket.socket] = []
         self.replies = LostReplies()
+        self.multicast: Multicast | None = None
+        """set by whoever has the nodes' packet filters"""
 
     async def settled(self) -> None:
         """Update the nodes' routes so that only links with faults or added latency go through the harness. Raises
         UsageError.
         """
         async with self._turn:
-            wanted = {frozenset(link) for link, wire in self._wires.items() if wire.rules}
-            wanted |= {frozenset(link) for loss in self.replies.losses for link in loss.links}
-            wanted = {pair for pair in wanted if pair <= self._addresses.keys()}
+            shaped = {frozenset(link) for link, wire in self._wires.items() if wire.rules}
             if self._latency.mean_us:
-                wanted |= set(map(frozenset, combinations(self._addresses.keys() - {CLIENTS}, 2)))
+                shaped |= set(map(frozenset, combinations(self._addresses.keys() - {CLIENTS}, 2)))
+            wanted = shaped | {frozenset(link) for loss in self.replies.losses for link in loss.links}
+            wanted = {pair for pair in wanted if pair <= self._addresses.keys()}
+            peers = self._peer_addresses(shaped & wanted)
+            if self.multicast is not None:  # its rules need the routes
+                await self.multicast.restrict(peers)
             lines: dict[str, list[str]] = {}
             for pair in wanted ^ self._diverted:
                 for node in pair:
                     (peer,) = pair - {node}
                     for own, at in self._routes(node, peer):
-                        divert = f"replace {at}/32 dev {self._device} src {own}"
+                        # With this scope, a packet that is sent with MSG_DONTROUTE bypasses the route.
+                        divert = f"replace {at}/32 dev {self._device} src {own} scope global"
                         change = divert if pair in wanted else f"del {at}/32"
                         lines.setdefault(node, []).append(f"route {change}")
             for node, text in lines.items():
@@ -107,6 +118,16 @@ class Packets(Wires):
                     text.insert(0, f"link set {self._device} up")
             self._diverted = wanted
             await asyncio.gather(*(asyncio.to_thread(self._ip, node, text) for node, text in lines.items()))
+            if self.multicast is not None:
+                await self.multicast.divert(peers)
+
+    def _peer_addresses(self, pairs: Iterable[frozenset[str]]) -> dict[str, frozenset[str]]:
+        """Return for each node of these pairs the addresses from which it hears the other ones."""
+        found: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
+        for pair in pairs:
+            for node, peer in permutations(pair, 2):
+                found[node] |= {at for _, at in self._routes(node, peer)}
+        return dict(found)
 
     def close(self) -> None:
         """Close the devices, which removes them and their routes."""
@@ -114,6 +135,9 @@ class Packets(Wires):
             with suppress(RuntimeError):  # the loop has ended
                 asyncio.get_running_loop().remove_reader(device)
             os.close(device)
+        for raw in self._raw_sockets:
+            raw.close()
+        self._raw_sockets.clear()
         self._devices.clear()
         self._senders.clear()
         self._diverted.clear()
@@ -132,6 +156,7 @@ class Packets(Wires):
                 device = os.open(TUN, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
                 request = struct.pack("16sH22x", self._device.encode(), IFF_TUN | IFF_NO_PI)
                 fcntl.ioctl(device, TUNSETIFF, request)
+                raw = agent.raw_socket()
         except OSError as e:
             raise UsageError(
                 f"link faults: cannot create a TUN device in the network namespace of {node}: {e}"
@@ -139,8 +164,9 @@ class Packets(Wires):
         finally:
             os.close(space)
         self._devices[node] = device
+        self._raw_sockets += filter(None, [raw])
         asyncio.get_running_loop().add_reader(device, self._read, node, device)
-        return partial(os.write, device)
+        return partial(agent.deliver, device, raw)
 
     def _ip(self, node: str, lines: list[str]) -> None:
         command = ["nsenter", f"--net={self._space(node)}", "--", "ip", "-batch", "-"]
@@ -157,8 +183,12 @@ class Packets(Wires):
             self._route(src, packet)
 
     def _route(self, src: str, packet: bytes) -> None:
-        dst = self._names.get(packet[TARGET]) if packet[0] >> 4 == IPV4 else None
-        if dst is None:
+        if packet[0] >> 4 != IPV4:
+            return
+        dst = self._names.get(packet[TARGET])
+        if dst is None:  # ``src`` has diverted a peer's multicast
+            if (peer := self._names.get(packet[SOURCE], src)) != src:
+                self._carry(self.wire((peer, src)), as_sent(packet))
             return
         instead = self.replies.instead((src, dst), packet) if self.replies.losses else None
         for link, carried in instead or [((src, dst), packet)]:
@@ -179,11 +209,21 @@ class Packets(Wires):
 
     def _land(self, wire: Wire, packet: bytes) -> None:
         self.in_flight -= 1
-        send = self._senders.get(wire.dst)
-        if send is None:
+        node = wire.dst
+        if packet[TARGET] not in self._names:
+            node, packet = wire.src, self._for_one_receiver(wire, packet)
+        send = self._senders.get(node)
+        if send is None or not packet:
             return
         try:
             send(packet)
         except OSError:  # the device's queue is full, and the packet is lost
             return
         wire.count.delivered += 1
+
+    def _for_one_receiver(self, wire: Wire, packet: bytes) -> bytes:
+        """Return the order to send a multicast packet again; empty if one of the nodes has lost its address."""
+        is_connected = wire.src in self._addresses and wire.dst in self._addresses
+        receivers = dict(self._routes(wire.src, wire.dst)) if is_connected else {}
+        receiver = receivers.get(socket.inet_ntoa(packet[SOURCE]))
+        return agent.RESEND + socket.inet_aton(receiver) + packet if receiver else b""

@@ -19,8 +19,8 @@ from harness.running.verdict.client_mistakes import with_type_hint
 from harness.running.verdict.definite_failures import with_failure_hint
 from harness.running.verdict.dropped_output import dropped_output
 from harness.running.verdict.durability_hints import with_durability_assumptions, with_restart_hint
+from harness.running.verdict.environment_warnings import environment_warnings
 from harness.running.verdict.hung_client import without_outages_since
-from harness.running.verdict.lost_hosts import lost_hosts
 from harness.running.verdict.startup_log_redaction import with_safe_examples
 from harness.running.verdict.storm_results import storm_results
 from harness.running.verdict.unused_versions import unused_versions
@@ -101,7 +101,7 @@ def _append_results_from_outside_the_history(results: list[Result], run: Checked
         *own_histories(run.planned.spec, run.directory),
         *antithesis.check_run(run.directory),
         *unused_versions(run.world.get("unused_versions", ())),
-        *lost_hosts(run.world.get("lost_hosts", ())),
+        *environment_warnings(run.world.get("warnings", ())),
         *dropped_output(run.world.get("garbage", {}), run.directory),
     ]
 

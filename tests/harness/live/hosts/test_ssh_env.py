@@ -30,7 +30,7 @@ from harness.live.hosts.node import HostRunner
 from harness.planning.plan import check_spec, looked_up
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.running.verdict.lost_hosts import lost_hosts
+from harness.running.verdict.environment_warnings import environment_warnings
 from nemeses.fault import Fault
 from nemeses.registry import FAMILIES
 from nemeses.schedule import Schedule
@@ -176,7 +176,7 @@ def test_a_node_that_was_paused_when_its_host_was_lost_is_restarted(hosts: Hosts
         assert (await Client(cluster, "c2").patient("n0", type="read", key=1))["value"] == 5
 
     cluster = live_on(hosts, main, tmp_path / "run", nodes=1)
-    assert "host0" in warned(lost_hosts(cluster.figures()["lost_hosts"]))[0].why
+    assert "host0" in warned(environment_warnings(cluster.figures()["warnings"]))[0].why
     assert nothing_left(hosts)
 
 
