@@ -79,7 +79,11 @@ def parse(arguments: list[str] | None) -> Options:
         parser.error(str(e))
     given = parser.parse_args(arguments)
     try:
-        system = SYSTEMS.get(given.system) or ALIASES.get(given.system) or from_file(given.system)
+        system = (
+            ALIASES[name].load()
+            if (name := given.system) in ALIASES
+            else SYSTEMS.get(name) or from_file(name)
+        )
         config = parameters(given.config)
         system.check(given.bug, config)
         settings = Settings(

@@ -1,31 +1,30 @@
 """The registry of protocols by name, both built-in and from plug-ins.
 
 Plug-ins register ``System`` objects in the entry-point group ``splitbrain.systems``. That group also holds adapters
-for third-party systems, which this module leaves to the harness.
+for third-party systems, which this module leaves to the harness. A protocol is imported when it is first asked for.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import ChainMap
+from collections.abc import Iterable, Iterator, Mapping
 from importlib.metadata import EntryPoint, entry_points
 
 import msgspec
 
-from nodes.bft.system import SYSTEM as BFT
 from nodes.description import System
-from nodes.gossip.system import SYSTEM as GOSSIP
 from nodes.raft.system import SYSTEM as RAFT
 
 GROUP = "splitbrain.systems"
 
-OWN = (RAFT, GOSSIP, BFT)
-"""the protocols of this package, each from its ``nodes/<protocol>/system.py``"""
+OWN = {name: EntryPoint(name, f"nodes.{name}.system:SYSTEM", GROUP) for name in ("raft", "gossip", "bft")}
+"""the protocols of this package"""
 HYBRID = EntryPoint("hybrid", "fleet.hybrid.system:SYSTEM", GROUP)
 FLEET_BFT = EntryPoint("fleet-bft", "fleet.bft.system:SYSTEM", GROUP)
 """These are in no package's metadata, so a plug-in of the same name takes precedence, and no checkout reinstalls."""
 
 
-def completed(system: System, known: Iterable[System] = OWN) -> System:
+def completed(system: System, known: Iterable[System] | None = None) -> System:
     """Fill in the unset fields of a plug-in's ``System`` from the ``known`` protocol that it extends.
 
     The base protocol is the one with the same message and record types. If there is none, or if ``system`` sets its
@@ -41,6 +40,7 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
     said |= {"any_data": system.any_data, "overload": system.overload}  # it may have a store of its own
     if "tuned" in said:  # its settings may be of another type
         said = {"small": system.small, "drift_ppm": system.drift_ppm, "per_node": system.per_node, **said}
+    known = (point.load() for point in OWN.values()) if known is None else known
     for kin in known if "monitors" not in said else ():
         if (system.messages, system.records) == (kin.messages, kin.records):
             return msgspec.structs.replace(kin, **least, **said)
@@ -60,19 +60,35 @@ def load_plugin(point: EntryPoint) -> object:
         return None
 
 
-def _installed() -> dict[str, System]:
-    systems = {system.name: system for system in OWN}
-    points = [*entry_points(group=GROUP)]
-    points += [own for own in (HYBRID, FLEET_BFT) if all(point.name != own.name for point in points)]
-    for point in sorted(points, key=lambda p: p.name):
-        loaded = load_plugin(point)
-        if isinstance(loaded, System):
-            systems[point.name] = completed(loaded)
-    return systems
+class Installed(Mapping[str, System]):
+    """The protocols by name. Asking for one imports no other, except the one that it extends."""
+
+    def __init__(self, points: Iterable[EntryPoint]) -> None:
+        self.points = {point.name: point for point in (HYBRID, FLEET_BFT, *points)}
+        self._loaded: dict[str, System | None] = {}
+
+    def _load(self, name: str) -> System | None:
+        if name in self.points and isinstance(loaded := load_plugin(self.points[name]), System):
+            return completed(loaded)
+        return OWN[name].load() if name in OWN else None
+
+    def __getitem__(self, name: str) -> System:
+        if name not in self._loaded:
+            self._loaded.setdefault(name, self._load(name))
+        if (system := self._loaded[name]) is None:
+            raise KeyError(name)
+        return system
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name in dict.fromkeys((*OWN, *sorted(self.points))) if name in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
 
 
-SYSTEMS: dict[str, System] = _installed()
-ALIASES: dict[str, System] = {"fleet.hybrid": HYBRID.load(), "fleet.bft": FLEET_BFT.load()}
+SYSTEMS = ChainMap[str, System]({}, Installed(entry_points(group=GROUP)))  # type: ignore[arg-type]
+"""A system that is assigned to a name hides the installed one."""
+ALIASES = {"fleet.hybrid": HYBRID, "fleet.bft": FLEET_BFT}
 """names for ``python -m nodes`` that no plug-in takes over"""
 
 __all__ = ["ALIASES", "RAFT", "SYSTEMS", "System", "completed"]

@@ -9,7 +9,7 @@ from harness.planning.plan import Plan
 from harness.planning.promises import EVENTUAL, is_level_stated, is_weak, promised_options
 from harness.planning.run_options import RETRIES
 from harness.planning.subject import role_options
-from harness.planning.system_registry import adapters
+from harness.planning.system_registry import adapter_named
 from harness.planning.timeouts import checker_timeouts
 from nodes.description import minority
 from nodes.promises import Group
@@ -70,7 +70,7 @@ def _group_option(group: Group) -> dict[str, Any]:
 def _assumed(planned: Plan) -> list[str]:
     """Return the declarations that a user's system has left to their defaults."""
     spec, sut = planned.spec, planned.sut
-    if spec.bin is None and (spec.system in SYSTEMS or spec.system in adapters()):
+    if spec.bin is None and (spec.system in SYSTEMS or adapter_named(spec.system)):
         return []
     given = spec.options.get("checker", {})
     is_default = sut.may_fail is minority and (sut.protocol is not None or "may_fail" not in sut.stated)

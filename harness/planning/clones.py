@@ -22,10 +22,9 @@ def reject_other_copy(protocol: System | None) -> None:
     """Raise UsageError for a built-in protocol, or one that extends it, if the working directory has other code."""
     if protocol is None or multiprocessing.parent_process() is not None:  # a worker's command has asked
         return
-    if not any(protocol.messages == own.messages for own in (*OWN, *ALIASES.values())):
-        return
     with suppress(FileNotFoundError):  # the directory was deleted
-        if problem := _problem(Path.cwd()):
+        built_in = (point.load() for point in (*OWN.values(), *ALIASES.values()))
+        if (problem := _problem(Path.cwd())) and any(protocol.messages == own.messages for own in built_in):
             raise UsageError(problem)
 
 

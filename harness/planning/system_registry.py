@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Container, Mapping
 from functools import cache, lru_cache
-from importlib.metadata import entry_points
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -31,19 +31,17 @@ from harness.planning.version_loader import function_at, system_at
 from harness.systems.compose import project
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.embedded import Embedded
-from harness.systems.etcd import ADAPTER as ETCD
-from harness.systems.nats import ADAPTER as NATS
 from harness.systems.port import Adapter
-from harness.systems.pysyncobj import ADAPTER as PYSYNCOBJ
-from harness.systems.redis import ADAPTER as REDIS
 from harness.systems.user_file import adapter_of
-from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
 from nodes.description import Invariant, Roles
 from nodes.system_file import loaded, system_in
 from nodes.systems import BROKEN, GROUP, SYSTEMS, System, load_plugin
 from splitbrain_loader import UserFile, UserFileError, load
+from splitbrain_loader.plugins import entry_points
 from splitbrain_loader.references import resolve
 
+BUILT_IN = ("etcd", "redis", "pysyncobj", "zookeeper", "nats")
+"""the adapters in harness/systems"""
 SYNONYMS = {"tendermint": "bft", "byzantine": "bft", "swim": "gossip", "crdt": "gossip", "zk": "zookeeper"}
 """what people call a built-in system -> its name, for hints"""
 
@@ -51,13 +49,18 @@ _described: dict[tuple[str | None, ...], tuple[object, SystemUnderTest]] = {}
 """the latest source of a system with this name, versions and promises, and its description"""
 
 
-@cache
 def adapters() -> dict[str, Adapter]:
-    found: dict[str, Adapter] = {a.name: a for a in (ETCD, REDIS, PYSYNCOBJ, ZOOKEEPER, NATS)}
-    for point in sorted(entry_points(group=GROUP), key=lambda p: p.name):
+    """Return all adapters by name. This imports every installed system."""
+    names = (*BUILT_IN, *sorted(entry_points(group=GROUP).names))
+    return {name: found for name in names if (found := adapter_named(name))}
+
+
+@cache
+def adapter_named(name: str) -> Adapter | None:
+    for point in entry_points(group=GROUP, name=name):
         if isinstance(installed := load_plugin(point), Adapter):
-            found[point.name] = installed
-    return found
+            return installed
+    return import_module(f"harness.systems.{name}").ADAPTER if name in BUILT_IN else None
 
 
 def under_test(spec: RunSpec) -> SystemUnderTest:
@@ -91,6 +94,7 @@ def with_groups(spec: RunSpec, stated: Container[str] = (), sut: SystemUnderTest
 
 
 def _source(spec: RunSpec) -> System | Adapter:
+    SYSTEMS.get(spec.system)  # loads a plug-in of this name, so that BROKEN knows of it
     if spec.system in BROKEN:  # also if it was to replace a built-in system
         raise ValueError(BROKEN[spec.system])
     if (found := described(spec) or adapter(spec)) is not None:
@@ -170,7 +174,7 @@ def adapter(spec: RunSpec) -> Adapter | None:
         return _compose_adapter(files, settings, client, (versions, frozenset(os.environ.items())))
     if spec.system.endswith(".py") and protocol(spec.system) is None:
         return _from_file(spec.system)
-    return adapters().get(spec.system)
+    return adapter_named(spec.system)
 
 
 def described(spec: RunSpec) -> System | None:
@@ -193,7 +197,7 @@ def upgraded_from(spec: RunSpec) -> System | None:
 
 def _in_version(spec: RunSpec, field: str) -> System | None:
     """Return the protocol in the version that a field of ``spec`` names, with the run's further invariants."""
-    system = protocol(spec.system) if spec.bin is None and spec.system not in adapters() else None
+    system = protocol(spec.system) if spec.bin is None and not adapter_named(spec.system) else None
     if system is None:
         return None
     invariants = [_invariant(reference) for reference in spec.invariants]

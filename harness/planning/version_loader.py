@@ -194,8 +194,8 @@ class Version:
     def bases(self) -> list[System]:
         """Return the reference protocols that this version's protocol may extend."""
         if not self._is_splitbrain:
-            return list(OWN)
-        used = [one.name for one in OWN if f"{self._prefix}.nodes.{one.name}" in sys.modules]
+            return [point.load() for point in OWN.values()]
+        used = [name for name in OWN if f"{self._prefix}.nodes.{name}" in sys.modules]
         return [self.module(f"nodes.{name}.system").SYSTEM for name in used]
 
     def _follow_path(self) -> list[str]:

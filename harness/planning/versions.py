@@ -279,11 +279,8 @@ def require_submodules(repository: Path, base: str) -> None:
 @cache
 def definition_of(name: str) -> tuple[str, str]:
     """Return the module and the attribute that define the built-in or installed protocol ``name``."""
-    for point in (*entry_points(group=GROUP), HYBRID, FLEET_BFT):
-        if point.name == name:
-            return point.module, point.attr
-    assert name in {system.name for system in OWN}, name
-    return f"nodes.{name}.system", "SYSTEM"
+    points = (*entry_points(group=GROUP), HYBRID, FLEET_BFT, *OWN.values())
+    return next((point.module, point.attr) for point in points if point.name == name)
 
 
 def source_of(spec: RunSpec) -> Path:

@@ -39,7 +39,7 @@ from tests.nodes.crashing_disk import CrashingDisk, State
 
 T = TypeVar("T")
 
-SYSTEMS = (*OWN, completed(BOARD), completed(NOTES))
+SYSTEMS = (*(point.load() for point in OWN.values()), completed(BOARD), completed(NOTES))
 KEY, NONCE = derive(b"secret"), bytes(16)
 VALIDATORS = {name: Validator(name, ("n0", "n1", "n2"), BftConfig()) for name in ("n1", "n2")}
 NOW = Now(10**12, 10**18)
@@ -109,7 +109,7 @@ class Edge:
 
     replays = False
 
-    def __init__(self, system: System = OWN[0]) -> None:
+    def __init__(self, system: System = SYSTEMS[0]) -> None:
         self.metrics = Metrics(())
         self.log: Any = self
         self.arrived: list[Any] = []

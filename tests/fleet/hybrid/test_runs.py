@@ -140,10 +140,10 @@ def test_only_the_hybrid_hunts_with_the_combined_workload():
 @pytest.mark.parametrize(
     ("value", "name"), [("fleet.notes:SYSTEM", "notes"), ("harness.systems.etcd:ADAPTER", None)]
 )
-def test_a_plug_in_named_hybrid_keeps_its_name(monkeypatch, value, name):
-    monkeypatch.setattr(systems, "entry_points", lambda group: [EntryPoint("hybrid", value, group)])
-    assert getattr(systems._installed().get("hybrid"), "name", None) == name
-    assert systems.ALIASES["fleet.hybrid"].name == "hybrid"
+def test_a_plug_in_named_hybrid_keeps_its_name(value, name):
+    installed = systems.Installed([EntryPoint("hybrid", value, systems.GROUP)])
+    assert getattr(installed.get("hybrid"), "name", None) == name
+    assert systems.ALIASES["fleet.hybrid"].load().name == "hybrid"
 
 
 def test_a_node_that_joins_after_a_founder_has_left_gossip_passes_the_checks(tmp_path):

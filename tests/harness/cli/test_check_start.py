@@ -43,3 +43,28 @@ def test_the_help_lists_all_commands_and_imports_none(flag):
     bare = [sys.executable, "-c", "import sys, typer; print(*sys.modules)"]  # old versions import rich
     ours = set(modules.split()) - set(subprocess.check_output(bare, text=True).split())
     assert [name for name in ours if name.startswith(unwanted)] == []
+
+
+def imported_by(*arguments, cwd):
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=False, cwd=cwd
+    )
+    assert done.returncode in (0, 2, 254), done
+    return done.stdout.splitlines()[-1].split()
+
+
+def test_a_test_parses_its_arguments_before_it_imports_a_run(tmp_path):
+    unwanted = ("numpy", "asyncio", "nodes.systems", "workloads.registry", "harness.planning.plan")
+    unwanted += tuple(name for name in SLOW if name != "yaml")
+    assert [name for name in imported_by("test", "--help", cwd=tmp_path) if name.startswith(unwanted)] == []
+
+
+@pytest.mark.parametrize(
+    ("flags", "wanted"),
+    [("--time-limit 0.1", "harness.report"), ("--system etcd --env sim", "harness.systems.etcd")],
+)
+def test_a_test_imports_neither_the_board_nor_other_systems(flags, wanted, tmp_path):
+    modules = imported_by("test", *flags.split(), cwd=tmp_path)
+    assert wanted in modules
+    unwanted = ("fleet", "nodes.gossip", "nodes.bft", "harness.systems.redis")
+    assert [name for name in modules if name.startswith(unwanted)] == []

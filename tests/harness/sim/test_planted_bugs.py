@@ -59,7 +59,7 @@ HUNTS = [
     for _, runs in groupby(plan(load(campaign), Overrides(), str(campaign)), lambda run: run.cell)
 ]
 IN_CAMPAIGNS = {hunt[0].spec.bug for hunt in HUNTS if hunt[0].expect == "invalid"}
-ONLY_HUNTED = [(system.name, bug) for system in OWN for bug in system.bugs if bug not in IN_CAMPAIGNS]
+ONLY_HUNTED = [(name, bug) for name in OWN for bug in SYSTEMS[name].bugs if bug not in IN_CAMPAIGNS]
 
 
 @pytest.mark.parametrize(
