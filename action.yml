@@ -3,8 +3,8 @@ name: Splitbrain gate
 description: Inject faults to decide whether a change to a distributed system can be merged.
 inputs:
   args:
-    description: Arguments of `splitbrain gate`, quoted as in a shell, such as `--system splitbrain/client.py`.
-    required: true
+    description: Arguments of `splitbrain gate`, quoted as in a shell. A project with splitbrain.toml needs none.
+    default: ""
   base:
     description: The commit to compare with. The default is what the pull request or merge group was merged into.
     default: ${{ github.event.merge_group.base_sha }}
@@ -40,13 +40,11 @@ runs:
       name: Check the inputs, and identify Splitbrain's source
       shell: bash
       env:
-        GATE_ARGS: ${{ inputs.args }}
         GATE_BASE: ${{ inputs.base }}
         GATE_ROOT: ${{ inputs.root }}
         GATE_ARTIFACT: ${{ inputs.artifact }}
       run: |
         fail() { echo "::error::$1"; exit 254; }
-        [ -n "$GATE_ARGS" ] || fail "args: expected the gate's arguments, such as --system FILE"
         [ -n "$GATE_BASE$GITHUB_BASE_REF" ] || fail "base: expected a commit, because this event is not a pull request"
         [[ $GATE_ROOT =~ ^(true|false|)$ ]] || fail "root: expected true or false"
         if [ -z "$GATE_ROOT" ] && [ "$RUNNER_ENVIRONMENT $RUNNER_OS" = "github-hosted Linux" ]; then
@@ -148,7 +146,7 @@ runs:
         results=$(mktemp -d "$RUNNER_TEMP/splitbrain-results.XXXXXX")
         echo "results=$results" >> "$GITHUB_OUTPUT"
         # xargs splits at spaces and honours quotes, but expands nothing.
-        xargs printf '%s\0' <<<"$GATE_ARGS" > "$RUNNER_TEMP/splitbrain-args"
+        xargs -r printf '%s\0' <<<"$GATE_ARGS" > "$RUNNER_TEMP/splitbrain-args"
         mapfile -d '' args < "$RUNNER_TEMP/splitbrain-args"
         # The event's base can be older than the commit into which GitHub has merged the pull request.
         base=origin/$GITHUB_BASE_REF

@@ -7,7 +7,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -40,10 +40,13 @@ with own_packages():
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signatures, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
+    from harness.planning import project as projects
     from harness.planning.fields import HUNT_FIELDS, resolve, resolve_base
     from harness.planning.functions import PARAMETERS
     from harness.planning.options import warn_of_unused
+    from harness.planning.project_root import user_directory, working_in
     from harness.planning.spec import RunSpec
+    from harness.planning.working_build import with_build
     from harness.report import run_report
     from harness.running.replay import in_original_directory, load_spec
     from harness.running.run import execute
@@ -55,7 +58,7 @@ with own_packages():
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.opening import open_store
     from harness.storage.provenance import local_objects
-    from harness.storage.store import DEFAULT_STORE, Store, run_argument, slug
+    from harness.storage.store import Store, default_root, run_argument, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
 
@@ -179,7 +182,7 @@ class Outcome:
 
 @brief_errors
 def run(
-    system: System | StrPath = "raft",
+    system: System | StrPath | None = None,
     *,
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
@@ -194,9 +197,10 @@ def run(
     caller = sys._getframe(2)  # noqa: SLF001 (the frame between is that of ``brief_errors``)
     if is_regression_run(caller.f_globals, seed):
         fields.setdefault("exact", True)
-    with own_packages():
-        fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
-        planned = plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
+    fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
+    store = _absolute(store)
+    with own_packages(), _in_project(_stated(system, invariants, fields, "test"), "test") as stated:
+        planned = plan_of(resolve({**stated, "seed": _seed(seed)}, "test"))
         warn_of_unused([planned.spec], planned.sut)
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
@@ -209,7 +213,7 @@ def run(
 
 @brief_errors
 def hunt(
-    system: System | StrPath = "raft",
+    system: System | StrPath | None = None,
     *,
     runs: int | None = None,
     minutes: float | None = None,
@@ -245,10 +249,14 @@ def hunt(
             f"hunt: unknown argument {name!r}{nearest(name, (*HUNT_FIELDS, 'workload', 'nemesis'))}"
         )
     fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
-    with own_packages():
+    limits = {"workload": workload, "nemesis": nemesis}
+    fields |= {name: value for name, value in limits.items() if value is not None}
+    store = _absolute(store)
+    with own_packages(), _in_project(_stated(system, invariants, fields, "hunt"), "hunt") as stated:
         from harness.hunting import orchestration  # noqa: PLC0415 (only hunts need it)
 
-        base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
+        workload, nemesis = stated.pop("workload", None), stated.pop("nemesis", None)
+        base, _ = resolve_base({**stated, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
                 "hunt: --jobs: worker processes cannot import the system or invariants; define them at the "
@@ -256,7 +264,7 @@ def hunt(
             )
         request = orchestration.HuntRequest(
             base=base,
-            stated=frozenset(fields),
+            stated=frozenset(stated),
             bounds=_bounds(base, runs, minutes, clusters),
             began=began,
             workloads=orchestration.listed_names("--workload", workload),
@@ -385,19 +393,37 @@ def _with_totals(outcome: Outcome, totals: dict[str, WorkloadTotals]) -> Outcome
 
 def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:
     """Turn the arguments of a call into the specification of a run, or of a hunt's base run."""
+    with _in_project(_stated(system, invariants, fields, command), command) as stated:
+        return resolve_base(stated, command)[0] if command == "hunt" else resolve(stated, command)
+
+
+def _stated(system: object, invariants: Any, fields: dict[str, Any], command: str) -> dict[str, Any]:
+    """Turn the arguments of a call into fields. The lists of functions that are empty are left out."""
+    named: dict[str, str] = {}
     if isinstance(system, System):
-        shown = system.name
-        system = shown if SYSTEMS.get(shown) is system else reference_of(system, system.name)
+        is_built_in = SYSTEMS.get(system.name) is system
+        named["system"] = system.name if is_built_in else reference_of(system, system.name)
+        named["name"] = slug(Path(system.name).stem)
     elif isinstance(system, str | os.PathLike):
-        shown = system = os.fspath(system)
-    else:
+        named["system"] = os.fspath(system)
+    elif system is not None:
         raise UsageError(f"{command}: --system: expected a System, a name or a path, got {system!r}")
-    named = _references("invariants", invariants)
-    functions = {kind: _references(kind, fields[kind]) for kind in PARAMETERS if kind in fields}
+    functions = {"invariants": _references("invariants", invariants)}
+    functions |= {kind: _references(kind, fields[kind]) for kind in PARAMETERS if kind in fields}
     plain = _plain(fields | functions, command)
-    name = slug(Path(str(plain.get("bin") or shown)).stem)
-    stated = {"name": name, **plain, "system": system, "invariants": named}
-    return resolve_base(stated, command)[0] if command == "hunt" else resolve(stated, command)
+    return named | {name: value for name, value in plain.items() if value or name not in functions}
+
+
+@contextmanager
+def _in_project(stated: dict[str, Any], command: str) -> Iterator[dict[str, Any]]:
+    """Work in the root of the project, if the run is one of its own. Build it, and yield the run's fields."""
+    project = projects.load()
+    with ExitStack() as stack:
+        if project is not None and project.tests(stated):
+            stack.enter_context(working_in(project.root))
+            stated = project.fields(stated, command)
+        name = slug(Path(str(stated.get("bin") or stated.get("system", RunSpec().system))).stem)
+        yield {"name": name, **with_build(stated)}
 
 
 def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:
@@ -467,9 +493,13 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
     return Outcome(verdict, results, folder, summary, report)
 
 
+def _absolute(store: StrPath | None) -> Path | None:
+    expect("--store", store, PATH, optional=True)
+    return Path(store).absolute() if store else None
+
+
 def _store(given: StrPath | None) -> Store:
-    expect("--store", given, PATH, optional=True)
-    store = open_store(Path(given or os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE).absolute())
+    store = open_store(Path(given or user_directory() / default_root()))
     store.links_new = bool(given) or _test() is None  # the runs of a passing test are deleted
     return store
 

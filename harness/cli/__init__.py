@@ -38,7 +38,7 @@ GROUPS = {
         "hunt": "Search for failures with random workloads, faults and settings.",
         "test": "Run one test and check its history.",
         "doctor": "Check whether a setup is ready for a hunt or a gate, and name its mistakes.",
-        "init": "Create a test for your Compose file, or else an example service with its test.",
+        "init": "Create splitbrain.toml, the skeleton of a test, and workflows for CI.",
     },
     "Investigate a failure": {
         "replay": "Repeat a run and compare the results (exactly, if simulated or in the guest).",
@@ -53,7 +53,7 @@ GROUPS = {
     },
     "Explore and look up": {
         "list": "List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
-        "schema": "Print the JSON Schema with which an editor checks campaign or schedule files.",
+        "schema": "Print the JSON Schema with which an editor checks campaigns, schedules or splitbrain.toml.",
         "cluster": "Start and manage a local cluster for manual experiments.",
     },
     "More": {

@@ -12,7 +12,7 @@ from checkers.kernels import COMPILED
 from harness import compiled
 from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
 from harness.storage.opening import open_store
-from harness.storage.store import DEFAULT_STORE
+from harness.storage.store import DEFAULT_STORE, default_root
 from splitbrain_io.console import console, detail, say, say_error, verbosity
 lazy from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
 
@@ -34,10 +34,24 @@ __all__ = [
 ]
 
 
+def is_given(context: typer.Context, parameter: str) -> bool:
+    """Return whether the user has set a parameter, by its flag or its environment variable."""
+    source = context.get_parameter_source(parameter)
+    return source is not None and source.name != "DEFAULT"
+
+
+def _store(context: typer.Context, given: Path) -> Path:
+    return given if is_given(context, "store") else default_root()
+
+
 StoreOption = Annotated[
     Path,
     typer.Option(
-        "--store", envvar="SPLITBRAIN_STORE", help="Directory in which runs are stored.", metavar="DIR"
+        "--store",
+        envvar="SPLITBRAIN_STORE",
+        callback=_store,
+        help="Directory in which runs are stored.",
+        metavar="DIR",
     ),
 ]
 BugOption = Annotated[

@@ -14,6 +14,7 @@ import typer
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, console, open_store, say
 from harness.cli.dask_option import FittingClustersOption
 from harness.cli.gate import PROTOCOL_MINUTES
+from harness.cli.project_flags import in_project
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.doctor import machine, versions
 from harness.doctor.checkup import Checkup
@@ -33,7 +34,7 @@ from splitbrain_io.progress import say_progress, status_line
 
 DIRECTORY = "doctor"
 """in the store"""
-FIELDS = [field for field in HUNT_FLAGS if field != "system"]
+FIELDS = [field for field in HUNT_FLAGS if field not in ("system", "build")]
 HELP = {"seed": "Seed of the runs (default: 1)."}
 STYLES = {Status.WARNING: "yellow", Status.MISSING: "yellow", Status.UNTRIED: "yellow", Status.PROBLEM: "red"}
 PART_COLUMNS, STATUS_COLUMNS = len("workloads"), max(map(len, Status))
@@ -48,7 +49,7 @@ def register(app: typer.Typer) -> None:
         "It also accepts the other flags of `gate` and `hunt`. "
         "Exit codes: 0 ready, 1 not ready, 2 inconclusive, 254 invalid arguments."
     )
-    app.command("doctor", epilog=epilog)(with_flags(doctor, FIELDS, **HELP))
+    app.command("doctor", epilog=epilog)(in_project("doctor", with_flags(doctor, FIELDS, **HELP)))
 
 
 def doctor(

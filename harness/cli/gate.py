@@ -29,6 +29,7 @@ from harness.cli.common import (
     say_if_uncompiled,
 )
 from harness.cli.dask_option import DaskOption, FittingClustersOption
+from harness.cli.project_flags import in_project
 from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
@@ -93,7 +94,7 @@ HELP = {
 
 
 def register(app: typer.Typer) -> None:
-    app.command("gate")(with_flags(gate, REAL_FIELDS, **HELP))
+    app.command("gate")(in_project("gate", with_flags(gate, REAL_FIELDS, **HELP)))
 
 
 def gate(
@@ -131,7 +132,7 @@ def gate(
     require_tested: Annotated[
         bool, typer.Option("--require-tested", help="Fail if no run executed one of the changed lines.")
     ] = False,
-    option: AllRunsOption = None,
+    options: AllRunsOption = None,
     jobs: JobsOption = None,
     store: StoreOption = Path(DEFAULT_STORE),
     junit: JunitOption = None,
@@ -175,7 +176,7 @@ def gate(
     real_only_arguments = arguments(fields) + _as_arguments(
         build=build, workload=workload, nemesis=nemesis, clusters=clusters, min_fault_runs=min_fault_runs
     )
-    fields["options"] = parse_pairs(option or [], "gate: --option")
+    fields["options"] = parse_pairs(options or [], "gate: --option")
     specs = _resolve_systems(system or [], fields)
     if junit is not None:
         check_output(junit, "--junit", inputs_of(specs))

@@ -36,6 +36,7 @@ from harness.cli.common import (
     say_if_uncompiled,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
+from harness.cli.project_flags import in_project
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
@@ -48,8 +49,10 @@ from harness.limitations import Kind, Limitation, brief_lines, having
 from harness.planning.fields import HUNT_FIELDS, Fields, resolve_base
 from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
+from harness.planning.working_build import with_build
 from harness.storage.store import slug
 from splitbrain_io.console import is_verbose
+lazy from harness.gating.versions.commit_builds import at_version
 
 HELP = {
     "nodes": "Number of nodes (default: random for each run).",
@@ -73,7 +76,7 @@ OUTCOMES = {
 
 
 def register(app: typer.Typer) -> None:
-    app.command("hunt")(with_flags(hunt, HUNT_FLAGS, **HELP))
+    app.command("hunt")(in_project("hunt", with_flags(hunt, HUNT_FLAGS, **HELP)))
 
 
 class _Printer(HuntObserver):
@@ -218,14 +221,16 @@ def hunt(
     **given: Any,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
-    began = time.monotonic()
     given["env"] = given["env"] or None
     if str(given["concurrency"]).isdecimal():
         given["concurrency"] = int(given["concurrency"])
     fields = stated_fields("hunt", given) | parse_pairs(field or [], "hunt: --field")
     for name in sorted(fields.keys() - HUNT_FIELDS):
         raise UsageError(f"hunt: --field: {name!r} cannot be set in a hunt{nearest(name, HUNT_FIELDS)}")
-    base, _ = resolve_base(fields, "hunt")
+    base, _ = resolve_base(with_build(fields), "hunt")
+    if base.version is not None:
+        base = at_version(base, base.version, say)
+    began = time.monotonic()
     if base.args and not base.bin:
         raise UsageError("hunt: --arg requires --bin PATH")
     base.name = slug(Path(base.bin or fields["system"]).stem + (f"-{base.bug}" if base.bug else ""))

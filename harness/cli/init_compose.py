@@ -59,7 +59,7 @@ def recovered(stack, calls):
     request(stack, len(calls))
 
 
-# `splitbrain hunt --system {name} --checks test_stack.py` reads these too.
+# `splitbrain hunt` and `splitbrain gate` read these too, because splitbrain.toml names this file.
 drivers = [request]
 eventually = [recovered]
 {options}

@@ -121,49 +121,6 @@ baseline: false
 criteria: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed node fail
 """
 
-INSTALLED = "./splitbrain/splitbrain-0.10.0-py3-none-any.whl"
-"""a placeholder in the workflow, which is replaced by what pip has to install (harness/cli/installed.py)"""
-
-
-def publishing(artifact: str) -> str:
-    """Return the last steps of a workflow, which show the summary and upload the reports."""
-    return f"""\
-      - name: Copy the results without secrets
-        if: always()
-        run: splitbrain export --artifact "$RUNNER_TEMP/artifact" --include junit.xml --include summary.md
-      - run: cat "$RUNNER_TEMP/artifact/summary.md" >> "$GITHUB_STEP_SUMMARY" || true
-        if: always()
-      - uses: actions/upload-artifact@v6
-        if: always()
-        with:
-          name: {artifact}
-          path: ${{{{ runner.temp }}}}/artifact
-"""
-
-
-WORKFLOW = f"""\
-# Runs the campaign on every push. SPLITBRAIN is a pip requirement: git+https://..., or a local wheel.
-name: splitbrain
-on: [push, pull_request]
-env:
-  SPLITBRAIN: {INSTALLED}
-jobs:
-  campaign:
-    runs-on: ubuntu-latest
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          submodules: recursive
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.15"
-          cache: pip
-          cache-dependency-path: .github/workflows/splitbrain.yaml
-      - run: pip install "$SPLITBRAIN"
-      - run: exec splitbrain run splitbrain/campaign.yaml --junit junit.xml --summary summary.md
-{publishing("splitbrain")}"""
-
 WORKLOAD = '''\
 """Clients claim names. Each name can be claimed only once, and keeps its owner."""
 
@@ -196,7 +153,6 @@ FILES = {
     "splitbrain/service.py": SERVICE,
     "splitbrain/client.py": CLIENT,
     "splitbrain/campaign.yaml": CAMPAIGN,
-    ".github/workflows/splitbrain.yaml": WORKFLOW,
 }
 OWN_WORKLOAD = {"splitbrain/workload.py": WORKLOAD}
 

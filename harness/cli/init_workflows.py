@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
 from harness.storage.store import slug
 
 WORKFLOWS = ".github/workflows/"
+ACTION_PATH = re.compile(r"(?<=path: )store/\S+|(?<=-version-file: )\S+")
 
 
 def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[str, str]:
@@ -20,9 +22,7 @@ def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[st
     for path, content in files.items():
         if inside.parts and path.startswith(WORKFLOWS):
             renamed = f"{path.removesuffix('.yaml')}-{slug(inside.as_posix())}.yaml"
-            placed["../" * len(inside.parts) + renamed] = _run_in(
-                content.replace(path, renamed), inside.as_posix()
-            )
+            placed["../" * len(inside.parts) + renamed] = _run_in(content, inside.as_posix())
         else:
             placed[path] = content
     return placed
@@ -31,4 +31,9 @@ def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[st
 def _run_in(workflow: str, directory: str) -> str:
     """Make a workflow's commands run in a directory."""
     defaults = f"defaults:\n  run:\n    working-directory: {json.dumps(directory, ensure_ascii=False)}\n"
-    return workflow.replace("\njobs:\n", f"\n{defaults}jobs:\n")
+    workflow = workflow.replace("\njobs:\n", f"\n{defaults}jobs:\n")
+    # Unlike commands, actions take their paths from the repository's root. Its other projects have caches too.
+    workflow = ACTION_PATH.sub(
+        lambda found: json.dumps(f"{directory}/{found[0]}", ensure_ascii=False), workflow
+    )
+    return workflow.replace("-known-", f"-{slug(directory)}-known-")

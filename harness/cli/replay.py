@@ -32,7 +32,8 @@ from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import findings
 from harness.diagnosis.run_summary import main_reason
 from harness.errors import FAILED, VERDICT_CODES, UsageError
-from harness.planning.spec import SECOND, EnvName
+from harness.planning import working_build
+from harness.planning.spec import SECOND, EnvName, RunSpec
 from harness.planning.traits import traits_of
 from harness.report import run_report
 from harness.running.replay import (
@@ -44,10 +45,12 @@ from harness.running.replay import (
     recorded_verdict,
 )
 from harness.running.replay import replay as again
-from harness.storage import run_reader
+from harness.storage import project_commit, run_reader
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.storage.run_ids import run_id
 from harness.storage.store import RUN_FILE, Store, short_path
+from splitbrain_io.progress import say_progress
+lazy from harness.gating.versions.commit_builds import at_version
 lazy from harness.shrinking.inspection import activities, debug_step, record_steps
 
 TIMES_MAX = 1000
@@ -75,6 +78,10 @@ def replay(
             metavar="N",
         ),
     ] = 1,
+    at: Annotated[
+        str | None,
+        typer.Option(help="Replay the faults on this commit, which is built as in a gate.", metavar="REF"),
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
     messages: Annotated[
         bool,
@@ -112,6 +119,12 @@ def replay(
     context.with_resource(with_gate_versions(folder, say if until is None else say_error))
     spec, made_by = load_spec(folder)
     simulated = spec.simulated and (place is None or traits_of(place).is_simulated)
+    if at is not None and (messages or branch or (until, command, stop_at) != (None, None, None)):
+        raise UsageError("replay: --at cannot be combined with --messages, --break, --until or --branch")
+    with in_original_directory(made_by):
+        other = None if at is None else at_version(spec, at, say_progress)
+        if other is None:
+            working_build.rebuild(spec)
     if until is not None or command is not None or branch:
         if (place, times, messages, stop_at) != (None, 1, False, None):
             raise UsageError("replay: --until and --branch cannot be combined with another way to replay")
@@ -131,17 +144,20 @@ def replay(
             "replay: --messages shows the original run and cannot be combined with --env or --times"
         )
     say(f"seed {spec.seed}: {short_path(folder)}")
-    _say_which_code(spec.version, changed_files(made_by))
+    if tested := project_commit.recorded(made_by):
+        (detail if at is None else say)(f"the run tested {tested}")
+    if at is None:
+        _say_which_code(spec.version, changed_files(made_by))
     with in_original_directory(made_by):
         if messages:
             return _print_messages(
                 folder, where, fold=not heartbeats, clients=not no_clients, verbose=verbose
             )
         if times > 1:
-            return _count_verdicts(folder, where, place, times, verbose=verbose)
-        result = again(folder, where, place)
+            return _count_verdicts(folder, where, place, times, other, verbose=verbose)
+        result = again(folder, where, place, other=other)
     _say_checkers(result.results, verbose=verbose)
-    return _say_simulated(result, folder) if simulated else _say_real(result)
+    return _say_simulated(result, folder) if simulated and at is None else _say_real(result)
 
 
 def _say_verdict(result: Replayed) -> None:
@@ -231,12 +247,14 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, ve
     return VERDICT_CODES[case.verdict]
 
 
-def _count_verdicts(folder: Path, store: Store, env: EnvName | None, times: int, *, verbose: bool) -> int:
+def _count_verdicts(
+    folder: Path, store: Store, env: EnvName | None, times: int, other: RunSpec | None, *, verbose: bool
+) -> int:
     """Replay the faults of a run several times, and print each outcome."""
     verdicts: Counter[Verdict] = Counter()
     is_exact = True
     for number in range(1, times + 1):
-        result = again(folder, store, env, 0 if is_exact else number)
+        result = again(folder, store, env, 0 if is_exact else number, other)
         is_exact = bool(result.identical)  # else a guest would only repeat its first replay
         verdicts[result.replayed] += 1
         reason = main_reason(result.results, result.replayed)

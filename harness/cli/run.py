@@ -51,19 +51,21 @@ from harness.cli.common import (
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.dry_run import listing
+from harness.cli.project_flags import from_project_root
 from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
 from harness.errors import INVALID, UsageError, as_usage_error
 from harness.limitations import brief_lines, full_lines
+from harness.planning import project as projects
 from harness.planning.flags import Argument, arguments, command_line
 from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.provenance import inputs_of
-from harness.storage.store import utc_now, write_atomic
+from harness.storage.store import default_root, utc_now, write_atomic
 from splitbrain_io.console import is_verbose
 from splitbrain_io.english import count
 from splitbrain_io.errors import check_output
@@ -72,7 +74,7 @@ TIME_LIMIT_S_MAX = 24 * 60 * 60
 
 
 def register(app: typer.Typer) -> None:
-    app.command("run")(run)
+    app.command("run")(from_project_root(run))
 
 
 def run(
@@ -119,10 +121,11 @@ def run(
         env=environment, seeds=seeds, seed=seed, time_limit=time_limit, groups=tuple(group or ())
     )
 
+    project = projects.load() if campaign.exists() else None  # A built-in campaign tests its own systems.
     definition = load(campaign)
     if clusters is not None:
         definition.clusters = clusters
-    planned = plan(definition, overrides, str(campaign))
+    planned = plan(definition, overrides, str(campaign), project)
     check_plan(planned, str(campaign))
     if dry_run:
         _say_plan(definition, planned)
@@ -336,7 +339,7 @@ def rerun_command(campaign: Path, overrides: Overrides, store: Path, more: Seque
     if overrides.seeds is not None:
         flags.append(Argument("--seeds", str(overrides.seeds)))
     flags += [Argument("--group", name) for name in overrides.groups]
-    if str(store) != DEFAULT_STORE:
+    if store.absolute() != default_root().absolute():
         flags.append(Argument("--store", str(store)))
     return command_line(["run", str(campaign)], [*flags, *more])
 

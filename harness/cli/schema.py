@@ -1,4 +1,4 @@
-"""``splitbrain schema``: prints the JSON Schema of campaign or schedule files."""
+"""``splitbrain schema``: prints the JSON Schema of campaign files, schedule files or ``splitbrain.toml``."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import Annotated
 import typer
 
 from harness.errors import UsageError, nearest
-lazy from harness.campaigns.defining.schema import campaign_schema, schedule_schema
+lazy from harness.campaigns.defining.schema import campaign_schema, project_schema, schedule_schema
 
-KINDS = ("campaign", "schedule")
+KINDS = ("campaign", "schedule", "project")
 
 
 def register(app: typer.Typer) -> None:
@@ -26,12 +26,15 @@ EPILOG = (
 
 def schema(
     kind: Annotated[
-        str, typer.Argument(help="`campaign` (default) or `schedule`.", metavar="[KIND]")
+        str,
+        typer.Argument(
+            help="`campaign` (default), `schedule`, or `project` for splitbrain.toml.", metavar="[KIND]"
+        ),
     ] = "campaign",
 ) -> int:
     """Print the schema of one kind of file."""
     if kind not in KINDS:
         raise UsageError(f"schema: unknown kind of file {kind!r}{nearest(kind, KINDS)}")
-    document = campaign_schema() if kind == "campaign" else schedule_schema()
+    document = {"campaign": campaign_schema, "schedule": schedule_schema, "project": project_schema}[kind]()
     sys.stdout.write(f"{json.dumps(document, indent=1)}\n")
     return 0

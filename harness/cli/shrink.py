@@ -22,6 +22,7 @@ from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
 from harness.diagnosis.console import Room, brief, run_headline
 from harness.errors import VERDICT_CODES, UsageError
+from harness.planning import working_build
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.report import run_report
@@ -74,6 +75,8 @@ def shrink(
     folder = short_path(run_folder(where.find(run), where))
     context.with_resource(with_gate_versions(folder))
     whole, made_by = load_spec(folder)
+    with in_original_directory(made_by):
+        working_build.rebuild(whole)
     minutes = minutes or (math.inf if whole.simulated else REAL_MINUTES)
     if not whole.simulated:
         detail(f"shrinking {size(as_played(whole, folder))} on real clusters, for up to {minutes:g} min")

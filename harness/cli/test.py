@@ -20,6 +20,7 @@ from harness.cli.common import (
     open_store,
     say,
 )
+from harness.cli.project_flags import in_project
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.flags import FLAGS, parse_pairs
@@ -28,10 +29,12 @@ from harness.storage.store import slug
 lazy from harness.campaigns.calibration.single_run import plan_of
 lazy from harness.cli.latest import file_or_latest
 lazy from harness.cli.run_output import command_for, say_report, say_run
+lazy from harness.gating.versions.commit_builds import at_version
 lazy from harness.live import slow_starts
 lazy from harness.planning.fields import Fields, resolve, split_names
 lazy from harness.planning.options import warn_of_unused
 lazy from harness.planning.timeouts import quiet_s
+lazy from harness.planning.working_build import with_build
 lazy from harness.report import run_report
 lazy from harness.running import run as running
 lazy from harness.shrinking import experiments
@@ -44,7 +47,7 @@ lazy from splitbrain_io.progress import say_progress, status_line
 
 
 def register(app: typer.Typer) -> None:
-    app.command("test")(with_flags(one_run, FLAGS))
+    app.command("test")(in_project("test", with_flags(one_run, FLAGS)))
 
 
 def one_run(
@@ -83,7 +86,7 @@ def one_run(
         schedule = file_or_latest(schedule, "schedule.yaml", store)
         fields["faults"] = _scheduled_faults(schedule, given["heal"], has_nemesis=bool(given["nemesis"]))
     fields |= parse_pairs(field or [], "test: --field")
-    spec = resolve(fields, "test")
+    spec = resolve(with_build(fields), "test")
     if given["hosts"] is not None and not spec.traits.has_remote_hosts:
         raise UsageError("test: --hosts requires --env ssh")
     if image is not None and not spec.traits.has_containers:
@@ -93,6 +96,8 @@ def one_run(
     if not name:
         name = str(fields.get("name") or _default_name(spec, fields))
     spec.name = slug(name)
+    if spec.version is not None:
+        spec = at_version(spec, spec.version, say)
     return make_run(spec, store, open_report=open_report)
 
 

@@ -52,7 +52,7 @@ def _values(field: str, value: Any) -> Sequence[str | None] | None:
         case dict():
             if any(not name or "=" in name for name in value):
                 return None
-            return [f"{name}={_as_yaml(inner)}" for name, inner in value.items()]
+            return as_pairs(value)
     return [str(int(value) if isinstance(value, float) and value.is_integer() else value)]
 
 
@@ -78,6 +78,11 @@ def command_line(command: Iterable[str], given: Iterable[Argument], *, joined: b
         else:
             words += [flag, value]
     return shlex.join(words)
+
+
+def as_pairs(values: Mapping[str, object]) -> list[str]:
+    """Return the ``name=value`` pairs that ``parse_pairs`` turns into ``values``."""
+    return [f"{name}={_as_yaml(value)}" for name, value in values.items()]
 
 
 def parse_pairs(pairs: Iterable[str], where: str) -> dict[str, Any]:

@@ -52,6 +52,10 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """Test this program, which speaks Maelstrom's protocol."""
     args: Annotated[list[str], Flag("TEXT", "--arg", hunt=True)] = []
     """Argument to pass to the --bin program; repeatable."""
+    build: Annotated[str | None, Flag("COMMAND", hunt=True)] = None
+    """Shell command that builds the project before it is tested.
+    It is skipped if no file has changed since it last ran.
+    """
     bug: Annotated[str | None, Flag("BUG", hunt=True)] = None
     """Enable this deliberate bug; see: splitbrain list bugs."""
     workload: Annotated[str, Flag("NAME")] = "register"
@@ -146,7 +150,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     groups: dict[str, list[str]] = {}
     """the system's groups and their nodes, which planning records here. They determine ``nodes``"""
     version: Annotated[str | None, Flag("REF", "--at", hunt=True)] = None
-    """Test the protocol as it is in this git ref or directory, not in the working tree."""
+    """Test the system as it is in this git ref or directory, not in the working tree."""
     upgrade_from: Annotated[str | None, Flag("REF", hunt=True)] = None
     """Start the nodes on this git ref, directory or image, and upgrade them (docs/upgrades.md).
     ``upgrade`` faults move them to the run's own version and back.
@@ -194,7 +198,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return {
             name: value
             for name, value in fields.items()
-            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault", "exact")
+            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault", "exact", "build")
         }
 
     def clients(self) -> int:

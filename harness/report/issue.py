@@ -187,11 +187,15 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     shrunk = read_shrunk(run.folder)
     is_real = not run.traits.is_simulated
     times = f" --times {max(shrunk.repeats, 2) if shrunk else TIMES}" if is_real else ""
+    project = archive.project
     steps = [
+        *([f"git checkout {quote(project.commit)}"] if project else []),
         f"tar xf {ARCHIVE} && cd {TOP}",
+        *(["cp -R project/. .. && rm -r project && ln -s .. project"] if project else []),
         *(
             f'mkdir -p {quote(str(Path(place).parent))} && ln -s "$(command -v {quote(path.name)})" {quote(place)}'
             for path, place in archive.links.items()
+            if project is None
         ),
         *(
             f"mkdir -p {quote(str(Path(place).parent))} && touch {quote(place)}"
@@ -209,6 +213,13 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     else:
         steps[1:] = ["splitbrain report run"]
     out.block("## To reproduce", steps)
+    if project is not None:
+        out.line("Run this in the root of a fresh clone of", f"{project.name}, with the archive there.")
+        out.line("The replay builds it with", str(run.spec.get("build") or ""))
+        if project.has_changes:
+            out.line(
+                "The run had uncommitted changes,", "of which the archive has only those to its own files."
+            )
     versions = f"Splitbrain {run.made_by.get('splitbrain', '')} and Python {run.made_by.get('python', '')}"
     out.line("The run was recorded with", f"{versions}.")
     if is_real:
@@ -219,7 +230,7 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     programs = list(archive.files.programs)
     if run.traits.has_containers:
         programs.append("Docker")
-    programs += [Path(name).name for name in archive.programs]
+    programs += [Path(name).name for name in archive.programs if not (project and "/" in name)]
     own = {path.name for path in archive.files.found}
     out.line("- Install on the PATH:", ", ".join(name for name in dict.fromkeys(programs) if name not in own))
     out.line("- Pull these images, or build them first if they are local:", ", ".join(archive.files.images))

@@ -13,6 +13,7 @@ import msgspec
 from harness.diagnosis import prose
 from harness.planning.spec import VERSION_FIELDS
 from harness.planning.versions import label
+from harness.storage import project_commit, project_programs
 from harness.storage.launch import Launch, read_launches
 from harness.storage.logs import log_files
 from harness.storage.redaction import Redactor
@@ -65,13 +66,14 @@ def tested(run: Run, redactor: Redactor) -> Tested:
             (node, f"# a Python process that runs each client of {name} in a thread") for node in launches
         ]
     files = [(f"{node}: {path}", text) for node, one in launches.items() for path, text in one.files.items()]
+    project = project_commit.recorded(run.made_by) if project_programs.is_own(run) else None
     return Tested(
         f"{name}, {nodes}",
-        redactor.text("; ".join(_versions(run))) or "not recorded",
+        redactor.text("; ".join([*([str(project)] if project else []), *_versions(run)])) or "not recorded",
         redactor.text("; ".join(stated)),
         [(node, redactor.text(command)) for node, command in commands],
         [(label, redactor.text(text)) for label, text in files],
-        redactor.text(_name(run)),
+        redactor.text(project.name if project else _name(run)),
     )
 
 
@@ -85,6 +87,8 @@ def _name(run: Run) -> str:
     file = Path(str(run.spec.get("bin") or run.spec.get("system")))
     if file.suffix != ".py" or run.spec.get("bin") or run.made_by.get("roles") or run.traits.is_simulated:
         return file.name
+    if project_programs.needs_sources(run):  # A banner would be that of a server which the project uses.
+        return Path(str(run.made_by.get("folder"))).name
     if libraries := _libraries(run):
         return libraries
     if declared := run.made_by.get("system_version"):
@@ -105,6 +109,8 @@ def _versions(run: Run) -> Iterator[str]:
         yield from [f"upgraded from {label(str(old))} to the working tree"] if old else []
     elif old and system not in SYSTEMS and not run.made_by.get("roles"):  # a third-party system
         yield f"{run.made_by.get('system_version', 'the version under test')}, upgraded from {old}"
+    elif version and not old and project_commit.recorded(run.made_by) and project_programs.is_own(run):
+        return
     elif version or old:
         yield label(str(version) if version else None) + (f", upgraded from {label(str(old))}" if old else "")
     elif isinstance(declared := run.made_by.get("system_version"), str):
@@ -115,6 +121,8 @@ def _versions(run: Run) -> Iterator[str]:
         yield _built_in(run)
     elif banners := list(dict.fromkeys(_banners(log_files(run.folder).values())))[:VERSIONS_MAX]:
         yield f"{', '.join(banners)} (from the logs)"
+    elif project_programs.needs_sources(run) and not run.spec.get("bin"):
+        return
     elif digest := run.made_by.get("program") or mapping(run.made_by.get("files")).get(system):
         yield _hashed(run, system, str(digest)[:12])
 

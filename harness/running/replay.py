@@ -143,19 +143,21 @@ def recorded_results(folder: Path) -> list[Result]:
         ) from e
 
 
-def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int = 0) -> Replayed:
+def replay(
+    folder: Path, store: Store, env: EnvName | None = None, timing: int = 0, other: RunSpec | None = None
+) -> Replayed:
     """Repeat the run in ``folder``.
 
     A replay of a simulation is compared with the original. If a real cluster is involved, the replay is stored as a
     new run. ``env`` overrides the environment in which the recorded faults are executed. In the guest, a
-    ``timing`` other than 0 replaces the run's own.
+    ``timing`` other than 0 replaces the run's own. ``other`` is the same run on another version of its system.
     """
     spec, made_by = load_spec(folder)
     recorded_in = spec.env
-    spec = msgspec.structs.replace(spec, env=env or recorded_in)
-    real = not spec.simulated or not traits_of(recorded_in).is_simulated
+    spec = msgspec.structs.replace(other or spec, env=env or recorded_in)
+    real = other is not None or not spec.simulated or not traits_of(recorded_in).is_simulated
     other_build = _is_other_build(made_by)
-    planned = recorded_plan(folder, spec.env)
+    planned = recorded_plan(folder, spec.env, other)
     planned.spec = attempt(planned.spec, timing)
     recorded = recorded_verdict(folder)
     if real:
@@ -171,7 +173,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None, timing: int =
             found=why(outcome.results, outcome.verdict),
             results=outcome.results,
         )
-        if not timing:
+        if not timing and other is None:
             _compare_guests(folder, live, result)
         return result
     with tempfile.TemporaryDirectory(prefix="splitbrain-replay-") as scratch:
@@ -203,15 +205,15 @@ def _compare_guests(folder: Path, again: Path, result: Replayed) -> None:
         result.changed_inputs += guest_file.other_differences(recorded, now)
 
 
-def recorded_plan(folder: Path, env: EnvName | None = None) -> Plan:
+def recorded_plan(folder: Path, env: EnvName | None = None, other: RunSpec | None = None) -> Plan:
     """Return the plan that repeats the run in ``folder``, in its own environment or in ``env``."""
     spec, made_by = load_spec(folder)
-    again = msgspec.structs.replace(spec, env=env or spec.env)
+    again = msgspec.structs.replace(other or spec, env=env or spec.env)
     if again.traits.is_guest and (record := guest_file.read(folder)) is not None:
         return make_plan(again, record.schedule)
     # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
     # schedule.
-    is_drawn = spec.simulated and again.simulated and not _is_other_build(made_by)
+    is_drawn = spec.simulated and again.simulated and other is None and not _is_other_build(made_by)
     return make_plan(again, None if is_drawn else _schedule(folder))
 
 

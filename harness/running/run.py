@@ -50,6 +50,7 @@ from harness.running.verdict.cut_off_runs import cut_off_options, without_livene
 from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, online_checkers
 from harness.running.verdict.storm_results import halted_results
+from harness.storage import project_commit
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
@@ -139,13 +140,15 @@ def _execute_here(
     return outcome
 
 
-def describe(planned: Plan, folder: Path) -> None:
+def describe(planned: Plan, folder: Path, *, asks_git: bool = True) -> None:
     """Write the specification and the fault schedule of a run."""
     spec = planned.spec
     folder.mkdir(parents=True, exist_ok=True)
+    files = named_files(spec)
     provenance = {
         **made_by(),
-        **named_files(spec),
+        **files,
+        **(project_commit.entry(spec, has_user_files=bool(files)) if asks_git else {}),
         **options_entry(derived_options(planned)),
         **system_identity(spec, planned.sut),
     }
@@ -167,7 +170,8 @@ class Recording:
             # In a series of runs, the previous run's garbage is cheapest to free now, while it is in the CPU's cache.
             gc.collect(0)
         else:
-            describe(planned, folder)
+            # In a guest, the repository would become an input of the run.
+            describe(planned, folder, asks_git=not spec.traits.is_guest)
         self._planned = planned
         self._directory = folder
         self._trace = TraceFile(b"" if folder is None else folder / "trace.jsonl")

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.planning.spec import RunSpec
-from harness.storage import logs
+from harness.storage import logs, project_commit, project_programs
 from harness.storage.launch import read_launches
 from harness.storage.provenance import local_objects, recorded_test
 from harness.storage.publishing import NOT_TEXT, Publisher, fingerprints_of, is_scannable, scannable_lines
@@ -63,7 +63,10 @@ class Archive:
 
     def __init__(self, run: Run, spec: RunSpec, failed_at: int | None = None) -> None:
         self._test = recorded_test(run.made_by)
-        self.files = files = UserFiles(spec, self._test.file if self._test else None)
+        scripts = [path for path in project_programs.programs(run) if path.suffix in project_programs.SCRIPTS]
+        self.files = files = UserFiles(spec, self._test.file if self._test else None, scripts)
+        self.project = project_commit.recorded(run.made_by) if project_programs.needs_sources(run) else None
+        """If the nodes ran the user's own code, the archive is unpacked in a clone of this commit."""
         self.local_objects = local_objects(spec)
         """what ``replay`` cannot load. Only ``test_command``, if there is one, then repeats the run"""
         self.requirements = files.requirements()
@@ -75,12 +78,18 @@ class Archive:
         here = Path.cwd()
         is_used = any(path.is_relative_to(here) for path in files.found) and len(here.parts) > 1
         names = (*mapping(run.made_by.get("files")), spec.bin or "/")
-        is_needed = any(not Path(name).is_absolute() for name in names)
+        is_needed = self.project is not None or any(not Path(name).is_absolute() for name in names)
         places = [
             files.in_working_tree(path).parent for path in (*files.found, *self._nearby(files.required))
         ]
         places += [here] if is_used or is_needed else []
         self._root = Path(os.path.commonpath(places or [here]))
+        if self.project is not None:
+            self._root = next((one for one in (here, *here.parents) if (one / ".git").exists()), self._root)
+        elif project_programs.needs_sources(run):
+            self.notes.append(
+                "The run has no commit, so copy the rest of the project into project/ yourself."
+            )
         self._start = here if is_used or is_needed else self._root
         """the directory in which the replay runs"""
         variables = files.variables | {name: os.environ[name] for name in files.read_variables()}
@@ -254,6 +263,10 @@ class Archive:
 
     def _add_run(self, run: Run, records: dict[str, str]) -> None:
         made_by = {**run.made_by, "folder": self._member(self._start), "files": {}}
+        if not project_programs.is_own(
+            run
+        ):  # The name of a private repository is nothing to another's maintainers.
+            made_by.pop(project_commit.KEY, None)
         is_same = not self.notes
         for name, digest in mapping(run.made_by.get("files")).items():
             if file_sha256(Path(name)) != digest:

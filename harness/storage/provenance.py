@@ -111,7 +111,11 @@ def named_files(spec: RunSpec) -> dict[str, Any]:
     files = {name: file_sha256(Path(name)) for name in (*files_to_record(spec), *own_files(spec))}
     roles = {"roles": msgspec.to_builtins(found)} if (found := roles_to_record(spec)) else {}
     entries = roles | _test_entry(spec)
-    return {"folder": str(Path.cwd()), "files": files, **entries} if files or spec.bin or entries else {}
+    return (
+        {"folder": str(Path.cwd()), "files": files, **entries}
+        if files or spec.bin or spec.build or entries
+        else {}
+    )
 
 
 def local_objects(spec: RunSpec) -> list[str]:

@@ -21,6 +21,7 @@ from pathlib import Path
 lazy from hashlib import file_digest
 
 from harness.errors import UsageError
+from harness.planning.project_root import find_root, user_directory
 from harness.storage.marker import IGNORE_ALL, IGNORE_FILE, foreign_entry, is_own_link, marked_root
 from harness.storage.ownership import return_at_exit, return_store
 from harness.storage.privacy import PRIVATE, make_private
@@ -110,13 +111,17 @@ def followed(path: Path) -> Path:
 
 
 def default_root() -> Path:
-    """Return the store that a command uses without ``--store``."""
-    return Path(os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE)
+    """Return the store that a command uses without ``--store``. A project has one, in its root."""
+    if named := os.environ.get("SPLITBRAIN_STORE"):
+        return user_directory() / named if user_directory() != Path.cwd() else Path(named)
+    root = find_root()
+    return Path(DEFAULT_STORE) if root is None else short_path(root / DEFAULT_STORE)
 
 
 def short_path(path: Path) -> Path:
-    """Return ``path`` relative to the working directory, if it is inside."""
-    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+    """Return ``path`` relative to the user's working directory, if it is inside."""
+    here = user_directory()
+    return path.relative_to(here) if path.is_relative_to(here) else path
 
 
 def run_argument(directory: Path, *, is_absolute: bool = False) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from importlib.metadata import packages_distributions, version
 from pathlib import Path
 from typing import Any
@@ -33,10 +33,10 @@ class UserFiles:
     """The files of a run that began in the current directory. Raises UsageError if one is missing.
 
     ``found`` and the keys of ``left_out``, which gives reasons, are absolute paths. ``variables`` are private.
-    ``test`` is the file of a pytest test that is needed to repeat the run.
+    ``test`` is the file of a pytest test that is needed to repeat the run, and ``scripts`` are those that nodes ran.
     """
 
-    def __init__(self, spec: RunSpec, test: Path | None = None) -> None:
+    def __init__(self, spec: RunSpec, test: Path | None = None, scripts: Iterable[Path] = ()) -> None:
         self.images: list[str] = []
         """the images that a Compose project needs, but does not build"""
         self.required: dict[Path, list[str]] = {}
@@ -69,7 +69,7 @@ class UserFiles:
         if spec.hosts:
             self.left_out[absolute(spec.hosts)] = "it names your hosts"
         arguments = (word.rpartition("=")[2] for word in (*spec.args, spec.bin or ""))
-        for name in (*named, *program_files(spec), *filter(os.path.isfile, arguments)):
+        for name in (*named, *program_files(spec), *filter(os.path.isfile, arguments), *map(str, scripts)):
             self._add(absolute(name))
         self._imported.update(["pytest"] if test else [])
 

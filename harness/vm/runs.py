@@ -15,7 +15,7 @@ from harness.running.recording.resource_use import Use
 from harness.running.run import Outcome, describe, write_outcome
 from harness.storage import guest_file
 from harness.storage.guest_file import GuestRecord
-from harness.storage.store import RESULTS_FILE
+from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
 from harness.vm import build, copies, files, inputs
 from harness.vm.machine import Machine
 from harness.vm.messages import RUN_DIRECTORY, Kind, Order
@@ -29,6 +29,7 @@ def execute(planned: Plan, folder: Path, order: Order | None = None) -> Outcome:
     """Execute a run in a guest. If the guest dies or hangs, the verdict is unknown."""
     began, order = time.monotonic(), order or copies.order_of(planned)
     describe(planned, folder)
+    described = (folder / RUN_FILE).read_bytes()
     machine = None
     try:
         with copies.started(planned, order) as machine:
@@ -46,6 +47,7 @@ def execute(planned: Plan, folder: Path, order: Order | None = None) -> Outcome:
         if error is not None:
             raise error
         outcome = _outcome(folder)
+    write_atomic(folder / RUN_FILE, described)  # The guest's copy lacks the project's commit.
     record.trace = outcome.summary["world"].get(guest_file.TRACE, "")
     record.history = inputs.checksum((folder / "history.jsonl").read_bytes())
     guest_file.write(folder, record)

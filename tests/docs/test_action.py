@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.cli.init_gate import FILE
+from harness.cli.init_jobs import GATE_FILE
 from harness.storage.gate_sources import read_sources
 from tests.docs import pages
 from tests.docs.runner import SPLITBRAIN, Runner
@@ -67,7 +67,7 @@ def job(origin) -> Runner:
 
 def generated_steps(call, *flags: str) -> list[dict]:
     assert call("init", *flags).code == 0
-    steps = yaml.safe_load(Path(FILE).read_text())["jobs"]["gate"]["steps"]
+    steps = yaml.safe_load(Path(GATE_FILE).read_text())["jobs"]["gate"]["steps"]
     return [step for step in steps if not step.get("run", "").startswith("pip ")]
 
 
@@ -86,7 +86,7 @@ def test_the_gate_gets_its_arguments_and_decides(job, code):
     ]
 
 
-@pytest.mark.parametrize(("name", "value"), [("args", ""), ("base", ""), ("root", "yes")])
+@pytest.mark.parametrize(("name", "value"), [("base", ""), ("root", "yes")])
 def test_a_bad_input_is_named(job, name, value):
     job.variables["GITHUB_BASE_REF"] = ""
     assert job.use(ACTION, **{"args": "-v", "base": "main", name: value}) == 254

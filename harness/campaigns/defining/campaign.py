@@ -17,10 +17,12 @@ from harness.campaigns.defining.key_hints import check_keys
 from harness.campaigns.defining.matrix_labels import settings
 from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.fields import Fields, resolve_with_system, with_lists
+from harness.planning.project import Project
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.working_build import with_build
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -247,8 +249,12 @@ def _check_fault_types(criteria: Gate, location: str) -> None:
         raise UsageError(f"{location}.min_effective: unknown nemesis {name!r}{hint}")
 
 
-def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]:
+def plan(
+    campaign: Campaign, overrides: Overrides, source: str, project: Project | None = None
+) -> list[Planned]:
     """Expand the campaign into a list of runs. Raises UsageError, citing the file ``source``, if it is invalid.
+
+    The ``project`` supplies the fields that the campaign does not state.
 
     Runs are ordered by group, then by parameter combination (the last matrix field varies fastest), then by seed.
     """
@@ -276,6 +282,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
         for combination, setting in zip(combinations, settings(matrix, combinations), strict=True):
             cell += 1
             fields = _cell_fields(campaign, group, combination, overrides)
+            fields = with_build(fields if project is None else project.fields(fields))
             cell_spec, system = _resolve_spec(fields, source)
             if expect == "valid":
                 cell_spec = _with_thresholds(campaign.criteria, cell_spec)
@@ -547,6 +554,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
 
 LATER_FIELDS = (
     "always",
+    "build",
     "checkers",
     "checks",
     "checks_from",

@@ -1,4 +1,4 @@
-"""Generates the JSON Schemas of campaign and schedule files, with which editors complete and check them.
+"""Generates the JSON Schemas of campaigns, schedules and projects, with which editors complete and check them.
 
 Types, limits and descriptions come from the structs that validate those files, and names from the registries. What
 depends on the system under test, such as the names of its nodes, is checked only when the file is run.
@@ -15,7 +15,9 @@ import msgspec
 from checkers import registry as checkers
 from harness.campaigns.criteria.pass_criteria import Gate
 from harness.campaigns.defining.campaign import FIXED, Campaign, Group
+from harness.planning import project_file
 from harness.planning.field_docs import field_docs
+from harness.planning.project_file import CommandSettings
 from harness.planning.run_options import OPTIONS, Option
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapters
@@ -34,7 +36,7 @@ Json = dict[str, Any]
 DRAFT = "http://json-schema.org/draft-07/schema#"
 """the newest draft that all common editors support"""
 REFERENCE = "#/definitions/{name}"
-DESCRIBED = (Campaign, Group, Gate, RunSpec, Promises, Fault)
+DESCRIBED = (Campaign, Group, Gate, RunSpec, Promises, Fault, CommandSettings)
 """the structs whose fields have docstrings"""
 FILE = {"type": "string", "pattern": r"[./]"}
 """a path or an importable object, which may stand in place of a name"""
@@ -53,6 +55,26 @@ def campaign_schema() -> Json:
         _retype(definitions[owner], "defaults", _reference("Defaults"))
         _retype(definitions[owner], "matrix", _reference("Matrix"))
     return _document("Campaign", definitions)
+
+
+def project_schema() -> Json:
+    """Return the schema of ``splitbrain.toml``."""
+    definitions = _definitions(RunSpec, Promises, CommandSettings)
+    fields = _fields(definitions.pop("RunSpec")["properties"], definitions.pop("Promises")["properties"])
+    fields |= definitions.pop("CommandSettings")["properties"]
+    fields["args"] = {"anyOf": [_list(TEXT), TEXT], **_description(fields["args"])}
+
+    def keys(names: Iterable[str]) -> Json:
+        return {key: _reference(name) for name in names for key in (project_file.key_of(name), name)}
+
+    commands = {
+        command: _mapping(keys(name for name in names if name not in project_file.SYSTEM_FIELDS))
+        for command, names in project_file.COMMANDS.items()
+    }
+    table = keys(project_file.SETTINGS) | commands
+    systems = {"type": "object", "additionalProperties": _mapping(table)}
+    used = {name: fields[name] for name in project_file.SETTINGS}
+    return _document("Project", {"Project": _mapping(table | {project_file.SYSTEMS: systems}), **used})
 
 
 def schedule_schema() -> Json:

@@ -28,20 +28,15 @@ from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
 from harness.planning.cache_access import barriers_to, copying, directory_for
 from harness.planning.versions import without_repository
-from splitbrain_io.console import say
+from harness.planning.working_build import BUILD_S, IMAGE_VARIABLE, failure
 from splitbrain_io.platforms import require_linux
 
-IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
-"""tells the build command how to tag an image"""
 NO_BUILD = "true"
 """the build command of a system whose nodes compile their sources themselves, or do not use them"""
 HAS_IMAGE = ".image"
 """the suffix of a file beside each build that tags an image"""
 RECORD_FORMAT = 2
-LOG_LINES = 30
 NEWER_S = 0.01
-BUILD_S = 3600.0
-"""a build that takes longer is assumed to hang"""
 TOOL_VARIABLE = re.compile(
     r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
 )
@@ -93,6 +88,8 @@ class Builder:
     makes_image: bool = False
     changed: Collection[str] = ()
     """the files that count as newer than the others, as after a checkout"""
+    role: str = "gate"
+    """Errors begin with this."""
 
     def build(self, name: str, sources: Sources, edited: Mapping[str, bytes] = {}) -> Build:
         """Build the version ``name``, in which some files may have ``edited`` content. Raises UsageError."""
@@ -116,7 +113,7 @@ class Builder:
                     (tree / BUILD_FILE).write_bytes(os.fsencode(self.root))
             products, read, period = json.loads(record.read_bytes())
         except OSError as e:
-            raise UsageError(one_line(f"gate: cannot build {name}: {e}")) from e
+            raise UsageError(one_line(f"{self.role}: cannot build {name}: {e}")) from e
         return Build(tree, _tag(tree) if self.makes_image else "", products, read, tuple(period))
 
     def _variables(self) -> dict[str, str]:
@@ -142,7 +139,7 @@ class Builder:
             read = list(sources)
         if self.makes_image and not _image_id(tree):
             raise UsageError(
-                f"gate: --build: expected it to tag an image as ${IMAGE_VARIABLE}, but it did not"
+                f"{self.role}: --build: expected it to tag an image as ${IMAGE_VARIABLE}, but it did not"
             )
         return [products, read, period]
 
@@ -163,10 +160,7 @@ class Builder:
         except subprocess.TimeoutExpired:
             problem = f"no result within {BUILD_S / 60:g} minutes"
         if problem:
-            lines = log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:] or ["no output"]
-            for line in lines[:-1]:
-                say(f"  | {line}")
-            raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {lines[-1]}"))
+            raise failure(log, f"{self.role}: --build: {problem} for {name}")
 
 
 class Order(NamedTuple):
@@ -193,6 +187,14 @@ def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path, newer: Coll
             shutil.copy(file, tree / path, follow_symlinks=False)
         os.utime(tree / path, (0, now + NEWER_S * (path in newer)), follow_symlinks=False)
     time.sleep(2 * NEWER_S)
+
+
+def link_variables(compose_file: Path, copied_compose_file: Path) -> None:
+    """Give the copy of a Compose file the ``.env`` beside the original, unless it has its own."""
+    variables = compose_file.absolute().with_name(".env")
+    if variables.is_file():
+        with suppress(FileExistsError):
+            copied_compose_file.with_name(".env").symlink_to(variables)
 
 
 def _was_read(file: Path) -> bool:

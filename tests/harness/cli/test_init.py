@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import runpy
 import subprocess
 import sys
 import time
 from importlib.metadata import distribution, version
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from urllib.error import URLError
 from urllib.request import urlopen
@@ -17,17 +19,19 @@ import pytest
 import yaml
 
 from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.cli.init_jobs import GATE_FILE, HUNT_FILE
 from harness.cli.init_templates import FILES
 from harness.cli.run import check_plan
+from harness.planning import project
 from tests.command_line import Call
+from tests.text import mentions
 
 
 def test_what_it_writes_can_run(call: Call) -> None:
     assert call("init").code == 0
     campaign = "splitbrain/campaign.yaml"
     check_plan(plan(load(Path(campaign)), Overrides(), campaign), campaign)
-    workflow = yaml.safe_load(Path(".github/workflows/splitbrain.yaml").read_text())
-    assert campaign in str(workflow["jobs"]["campaign"]["steps"])
+    assert project.load().completed({}) == {"system": "splitbrain/client.py", "nodes": 2}
 
 
 GIT = {"url": "https://example.org/s.git", "vcs_info": {"vcs": "git", "commit_id": "abc"}}
@@ -65,10 +69,12 @@ def test_the_workflow_installs_what_the_user_has(
 
     monkeypatch.setattr(kind, "read_text", read_text)
     called = call("init")
-    workflow = yaml.safe_load(Path(".github/workflows/splitbrain.yaml").read_text())
+    workflow = yaml.safe_load(Path(GATE_FILE).read_text())
     assert workflow["env"]["SPLITBRAIN"] == installs
     assert (
-        (first or "GitHub workflow, run") in called.out if first else "GitHub workflow, run" not in called.out
+        (first or "GitHub workflows, run") in called.out
+        if first
+        else "GitHub workflows, run" not in called.out
     )
 
 
@@ -123,8 +129,87 @@ def test_a_hunt_finds_the_one_weakness_of_the_service(call: Call) -> None:
 def test_the_workflow_of_a_subdirectory_is_in_the_root(call, flags):
     Path(".git").mkdir()
     assert call("init", "services/store", *flags).code == 0
-    [file] = Path(".github/workflows").iterdir()
-    workflow = yaml.safe_load(file.read_text())
-    assert workflow["defaults"]["run"]["working-directory"] == "services/store"
-    [job] = workflow["jobs"].values()
-    assert job["steps"][-1]["with"]["path"] == "${{ runner.temp }}/artifact"
+    gate, hunt = (yaml.safe_load(file.read_text()) for file in sorted(Path(".github/workflows").iterdir()))
+    for workflow in (gate, hunt):
+        assert workflow["defaults"]["run"]["working-directory"] == "services/store"
+    paths = [step["with"]["path"] for step in hunt["jobs"]["hunt"]["steps"] if "path" in step.get("with", {})]
+    assert paths == ["services/store/store/known"] * 2 + ["${{ runner.temp }}/artifact"]
+
+
+def steps_of(file):
+    [job] = yaml.safe_load(Path(file).read_text())["jobs"].values()
+    return str(job["steps"])
+
+
+@pytest.mark.parametrize(
+    ("files", "build", "command", "step"),
+    [
+        (
+            {"go.mod": "", "kv.go": "package kv", "cmd/kvd/main.go": "// kvd\npackage main"},
+            "go build -o splitbrain/bin/kv ./cmd/kvd",
+            ["splitbrain/bin/kv"],
+            "setup-go",
+        ),
+        (
+            {
+                "package.json": '{"scripts": {"start": "node dist/a.js", "build": "tsc"}}',
+                "package-lock.json": "",
+            },
+            "npm ci && npm run build",
+            ["node", "dist/a.js"],
+            "setup-node",
+        ),
+        (
+            {"package.json": "[", "app.js": ""},
+            "npm install --no-package-lock",
+            ["node", "app.js"],
+            "setup-node",
+        ),
+        ({"Cargo.toml": '[package]\nname = "db"'}, "cargo build --release", ["target/release/db"], "rustup"),
+        ({"pom.xml": ""}, "mvn -q package -DskipTests", ["java", "-jar", "target/kv.jar"], "setup-java"),
+        ({"requirements.txt": "", "app.py": ""}, None, ["python3", "app.py"], "-r requirements.txt"),
+        ({"src/kv.erl": ""}, None, ["./kv"], "splitbrain"),
+    ],
+)
+def test_a_project_with_code_gets_a_skeleton_for_its_language(call, monkeypatch, files, build, command, step):
+    for name, text in files.items():
+        Path("kv", name).parent.mkdir(parents=True, exist_ok=True)
+        Path("kv", name).write_text(text)
+    monkeypatch.chdir("kv")
+    assert call("init").code == 0
+    assert not Path("splitbrain/service.py").exists()
+    assert project.load().completed({}).get("build") == build
+    place = SimpleNamespace(address="127.0.0.1", folder="data")
+    assert runpy.run_path("splitbrain/client.py")["command"](place)[-len(command) :] == command
+    assert all(step in steps_of(file) for file in (GATE_FILE, HUNT_FILE))
+
+
+SERVER = """
+import os
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+
+ThreadingHTTPServer((os.environ["HOST"], int(os.environ["PORT"])), SimpleHTTPRequestHandler).serve_forever()
+"""
+
+
+def test_the_skeleton_tests_a_service_that_reads_its_address_from_variables(call):
+    Path("requirements.txt").touch()
+    Path("server.py").write_text(SERVER)
+    call("init")
+    called = call("test", "--time-limit=0.5", "--quiet=0", "--option=settling_s=0.1")
+    assert called.code == 0, called
+
+
+def test_the_example_is_written_beside_code_only_on_request(call):
+    Path("go.mod").touch()
+    call("init", "--example")
+    assert Path("splitbrain/service.py").is_file()
+
+
+def test_each_of_a_project_s_systems_gets_a_job(call):
+    Path("splitbrain.toml").write_text('[systems.a]\nsystem = "raft"\n[systems.b]\nbin = "./node"')
+    assert call("init").code == 0
+    for file in (GATE_FILE, HUNT_FILE):
+        [job] = yaml.safe_load(Path(file).read_text())["jobs"].values()
+        assert job["strategy"]["matrix"]["system"] == ["a", "b"]
+        assert mentions(steps_of(file), '--system "$SYSTEM"', "sudo")

@@ -4,14 +4,14 @@ import os
 import signal
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 import yaml
 
-from harness.cli.init_gate import FILE
-from harness.cli.init_templates import INSTALLED
+from harness.cli.init_jobs import GATE_FILE
 from harness.errors import UsageError
 from harness.gating.real.asking import change_coverage
 from harness.gating.real.changed_lines.python_marks import Marks
@@ -328,9 +328,11 @@ def test_marks_survive_a_kill_and_change_nothing(tmp_path):
 )
 def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
     assert call("init", *flags).code == 0
-    steps = yaml.safe_load(Path(FILE).read_text())["jobs"]["gate"]["steps"]
+    steps = yaml.safe_load(Path(GATE_FILE).read_text())["jobs"]["gate"]["steps"]
     [command] = [step["run"] for step in steps if "--base" in step.get("run", "")]
-    assert all(flag in command for flag in flags)
+    settings = tomllib.loads(Path("splitbrain.toml").read_text())
+    assert [settings[flag.removeprefix("--")] for flag in flags[::2]] == flags[1::2]
+    assert not any(flag in command for flag in flags)
     assert (" sudo " in command) == as_root
 
 
@@ -360,7 +362,12 @@ def test_an_unpacked_artifact_a_checkup_and_splitbrains_wheel_are_no_change(proj
     store = project.root / "store"
     record_change(Store(store / GATES).new("base", 1), "")
     checkup = Store(store / "doctor").new("kv", 1)
-    for name in (checkup / "examination/n0.log", "store/node-data.tar", "junit.xml", INSTALLED):
+    for name in (
+        checkup / "examination/n0.log",
+        "store/node-data.tar",
+        "junit.xml",
+        "splitbrain/splitbrain-1-py3-none-any.whl",
+    ):
         script(name)
     change = scope_of("main", [RunSpec(bin="./kv", env="process")], None, Choices(), [store], str).change
     assert ChangedFiles(change, [store]).changed == []

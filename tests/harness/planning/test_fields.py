@@ -39,6 +39,7 @@ SAMPLES: dict[str, dict[str, object]] = {
     "system": {"system": "gossip"},
     "bin": {"bin": "./my node", "env": "process"},
     "args": {"args": ["--level", "it's -1", ""], "bin": "./my node"},
+    "build": {"build": "true # it's built"},
     "bug": {"bug": "no-sessions"},
     "workload": {"workload": "bank"},
     "checkers": {"checkers": ["a,b.py", "growth"]},

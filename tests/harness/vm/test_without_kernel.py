@@ -222,8 +222,9 @@ def test_the_generated_workflow_caches_the_kernel(call: Call) -> None:
         "steps"
     ]
     said = [step.get("run") or step["uses"] for step in steps]
-    wanted = ("vm name", "cache/restore", "vm build", "cache/save", "--env vm")
+    wanted = ("vm name", "cache/restore", "vm build", "cache/save", "splitbrain gate")
     assert [word for text in said for word in wanted if word in text] == list(wanted)
+    assert 'env = "vm"' in Path("splitbrain.toml").read_text()
     refused(call("init", "--system", "raft", "--env", "vm"), "--env")
 
 

@@ -18,7 +18,6 @@ from harness.gating.real.versions.stack_files import stack_files
 from harness.gating.real.versions.system_and_budget import Choices, Subject
 from harness.gating.real.versions.used_files import UNIT_TEST, Evidence
 from harness.gating.versions.builds import (
-    IMAGE_VARIABLE,
     NO_BUILD,
     Build,
     Builder,
@@ -26,14 +25,18 @@ from harness.gating.versions.builds import (
     Sources,
     files_below,
     id_of_image,
+    link_variables,
 )
 from harness.gating.versions.change import HOST, Change
 from harness.gating.versions.changed_files import ChangedFiles
 from harness.gating.versions.edits import Edit, edits
 from harness.planning import compose_upgrades, versions
+from harness.planning.project import build_in
+from harness.planning.project_root import PROJECT_FILE
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import declared_image, node_programs, sources
+from harness.planning.working_build import IMAGE_VARIABLE
 from harness.storage.provenance import own_files, program_files
 from nemeses.types.upgrade import NEW, OLD
 
@@ -70,7 +73,9 @@ class TwoVersions:
 
         test_files = self._names_in_repository(_named_test_files(spec))
         changed_code = [
-            name for name in self._files.changed if name not in test_files and not UNIT_TEST.search(name)
+            name
+            for name in self._files.changed
+            if name not in test_files and not UNIT_TEST.search(name) and Path(name).name != PROJECT_FILE
         ]
         python_edits = self._python_edits(changed_code)
         marks = Marks([edit for edits_of_file in python_edits.values() for edit in edits_of_file])
@@ -94,7 +99,7 @@ class TwoVersions:
             has_same_images=has_same_images,
         )
         return Subject(
-            spec=replace(spec, version=new_build.version),
+            spec=replace(spec, version=new_build.version, build=command),
             base=None if has_same_images else old_build.version,
             choices=choices,
             marks=marks,
@@ -140,7 +145,7 @@ class TwoVersions:
             old_build, new_build = self._build_stack(command)
             old_compose_file = Path(old_build.version, compose_name)
             new_compose_file = Path(new_build.version, compose_name)
-            _link_variables(Path(spec.system), new_compose_file)
+            link_variables(Path(spec.system), new_compose_file)
             base = str(old_compose_file.parent)
             spec = replace(spec, system=str(new_compose_file))
 
@@ -173,9 +178,10 @@ class TwoVersions:
 
     def _builders(self, command: str | None, *, makes_image: bool = False) -> tuple[Builder, Builder]:
         """Return the builders of the base and of the change."""
-        base_builder = Builder(self._change.root, command, self._note, makes_image)
-        change_builder = with_fields(base_builder, changed=frozenset(self._files.changed))
-        return base_builder, change_builder
+        builder = Builder(self._change.root, command, self._note, makes_image)
+        base_command = build_in(self._change.old(Path.cwd()), command)
+        base_builder = with_fields(builder, command=base_command)
+        return base_builder, with_fields(builder, changed=frozenset(self._files.changed))
 
     def _build(
         self, builder: Builder, name: str, sources: Sources, edited: Mapping[str, bytes] = {}
@@ -282,14 +288,6 @@ def _check_that_base_is_another_version(base: Path, programs: Iterable[str]) -> 
     has_same_files = bool(comparable_files) and all(old == new for old, new in comparable_files)
     if base == Path.cwd() or has_same_files:
         raise UsageError(f"gate: --base: {base} has the version under test; expected an earlier one")
-
-
-def _link_variables(compose_file: Path, copied_compose_file: Path) -> None:
-    """Give the copy of a Compose file the ``.env`` beside the original, unless it has its own."""
-    variables = compose_file.absolute().with_name(".env")
-    if variables.is_file():
-        with suppress(FileExistsError):
-            copied_compose_file.with_name(".env").symlink_to(variables)
 
 
 def _named_test_files(spec: RunSpec) -> list[str]:

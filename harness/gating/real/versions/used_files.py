@@ -28,6 +28,7 @@ from harness.gating.versions.builds import NO_BUILD, Build
 from harness.gating.versions.changed_files import IGNORED_FILE, ChangedFiles, is_installed
 from harness.limitations import Kind, Limitation
 from harness.live.third_party.versions import Version
+from harness.planning.project_root import PROJECT_FILE
 from harness.storage.launch import read_launches
 from harness.storage.used_files import read_used
 from nemeses.types.upgrade import NEW, OLD
@@ -35,7 +36,7 @@ from splitbrain_io.english import listing
 
 UNIT_TEST = re.compile(r"(^|/)(tests?/|__tests__/|test_[^/]*$|conftest\.py$)|[._](test|spec)\.\w+$")
 """This matches the names of unit tests, which no build, node or client is expected to read."""
-BOOKKEEPING = (".gitignore", IGNORED_FILE)
+BOOKKEEPING = (".gitignore", IGNORED_FILE, PROJECT_FILE)
 """No build, node or client is expected to read these files."""
 NAMES_MAX = 3
 """A message lists at most this many files."""
@@ -130,10 +131,12 @@ class Evidence:
         return sorted({*through_client, *self.borrowed, *self._changed_without_effect()})
 
     def of_test(self) -> list[str]:
-        """Return the changed files of the client and the checks, except for the project's code that nodes run too."""
+        """Return the changed files of the client, the checks and the settings, except for code that nodes run too."""
         used_by_client = self.changed_among(self.by_client)
         used_only_by_client = self._unused_names(used_by_client, self.by_nodes[NEW])
-        changed_tests = set(self.tests).intersection(self.files.changed)
+        changed_tests = [
+            name for name in self.files.changed if name in self.tests or Path(name).name == PROJECT_FILE
+        ]
         return sorted({*self.borrowed, *changed_tests, *used_only_by_client})
 
     def unread(self) -> list[str]:
