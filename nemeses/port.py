@@ -150,9 +150,7 @@ class NodeState(msgspec.Struct):
     """the voters as the node last reported them, if the system chooses a few of its members to hold the log"""
     clock_reads: int | None = None
     """a count that grows while the process that serves requests reads a shifted clock. None for a protocol, whose
-    every step reads the clock, and if ``is_clock_observable`` is false"""
-    is_clock_observable: bool = True
-    """false if nothing can tell whether the node has read its shifted clock"""
+    every step reads the clock"""
     has_written: bool = True
     """false if a program that could keep its files anywhere has so far neither written nor synced in its data
     directory while it served. The cluster's setup and the node's starts do not count"""

@@ -101,6 +101,8 @@ class Fault(msgspec.Struct):
     """The recorded reason why the fault does not count, if there is one."""
     is_observable: bool = True
     """False if nothing at the node could confirm the effect."""
+    clocks_read: str = ""
+    """The shifted clocks that a third-party server read: ``wall``, ``monotonic`` or ``both``."""
 
     @property
     def what(self) -> str:
@@ -272,6 +274,7 @@ def _fault(
         is_idle=evidence.get("bit") is False and not fault.acted,
         why_not_felt=fault.idle if outcome == checkers.runs.fault_effect.MISSED else "",
         is_observable=fault.is_observable,
+        clocks_read=str(evidence.get("clocks", "")),
     )
     strikes = evidence.get("strikes")
     if not evidence and "nth" in fault.detail and "point" not in fault.detail:

@@ -16,7 +16,7 @@ from harness.diagnosis.run_summary import starvation, warned
 from harness.diagnosis.verdict_summary import reservations
 from harness.limitations import Kind, Limitation
 from harness.storage.logs import LOG_FILE
-from nemeses.types.clock import ASKED_CLOCKS, CLOCKS, WALL
+from nemeses.types.clock import ASKED_CLOCKS, BOTH, CLOCKS, WALL
 from splitbrain_io.english import were
 
 
@@ -79,13 +79,14 @@ def missed_targets(case: Case, faults: Sequence[Fault]) -> Iterator[Limitation]:
 
 def fixed_monotonic_clocks(faults: Sequence[Fault]) -> Iterator[Limitation]:
     """Yield that drifts left the monotonic clock alone. That is a warning if they were meant to reach it."""
-    drifts = [fault.detail for fault in faults if CLOCKS in fault.detail]
-    if any(ASKED_CLOCKS in detail for detail in drifts):
-        remedy = "drift the monotonic clock outside the guest, on a machine with a C compiler"
-        yield Limitation(
-            Kind.FAULTS_INEFFECTIVE, "only the wall clock drifted, and not the monotonic clock", remedy
-        )
-    elif drifts and all(detail[CLOCKS] == WALL for detail in drifts):
+    drifts = [fault for fault in faults if CLOCKS in fault.detail]
+    subject = "only the wall clock drifted, and not the monotonic clock"
+    if any(ASKED_CLOCKS in fault.detail for fault in drifts):
+        yield Limitation(Kind.FAULTS_INEFFECTIVE, subject, "drift the monotonic clock outside the guest")
+    elif any(fault.detail[CLOCKS] == BOTH and fault.clocks_read == WALL for fault in drifts):
+        remedy = "if the server uses that clock, link it dynamically"
+        yield Limitation(Kind.FAULTS_INEFFECTIVE, subject, remedy)
+    elif drifts and all(fault.detail[CLOCKS] == WALL for fault in drifts):
         yield Limitation(Kind.UNREACHED, "a drift of the monotonic clock", "promise a `drift_ppm`")
 
 

@@ -10,7 +10,6 @@ from harness.doctor.rows import Row, Status
 from harness.errors import UsageError
 from harness.live import remedies
 from harness.live.containers.engine import Engine
-from harness.live.faults import faketime
 from harness.live.third_party import points
 from harness.running.recording.resource_use import cores, free_memory_mb
 from splitbrain_io.english import listing
@@ -36,7 +35,7 @@ def _faults() -> Iterator[Row]:
     yield _row("partitions", "partition", namespaces)
     yield _row("packets", "link and lose-reply", [*namespaces, *remedies.for_tun()])
     yield _row("disks", "power-loss and disk", remedies.for_fuse())
-    yield _row("clocks", "clock", [] if faketime.is_available() else [remedies.COMPILER])
+    yield _row("clocks", "clock", remedies.for_clocks())
     why = points.missing()
     yield Row("crash points", Status.NOTE, why) if why else Row("crash points", Status.OK, "step")
 

@@ -894,7 +894,6 @@ class LiveCluster(LiveRuntime):
             observed.clock_reads = runner.fake_clock.reads()
             observed.monotonic_reads = runner.fake_clock.monotonic_reads()
             observed.can_drift_monotonic = runner.fake_clock.drifts_monotonic
-            observed.is_clock_observable = observed.clock_reads is not None
         member.machine.fill(observed)
         await runner.observe_disk(observed)
         return observed

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from harness.live import remedies
-from harness.live.faults import faketime, lazyfs
+from harness.live.faults import clock_build, lazyfs
 from harness.live.links import packets
 from harness.live.third_party import namespaces, points
-from harness.live.third_party.versions import Version
 from harness.planning.subject import Subject
 from harness.planning.support import ALWAYS, IF_DECLARED, IF_UPGRADED, Condition, Support
 from nemeses.crash_points import LockPointPort, PointPort
@@ -43,31 +42,7 @@ def _no_packet_relay(_: Subject) -> str:
 
 
 def _no_fake_clock(subject: Subject) -> str:
-    """Return why no preloaded library can set the clocks of the run's programs, or "" if one can."""
-    if subject.spec.traits.is_guest:  # the guest's kernel sets them
-        return ""
-    if not faketime.is_available():
-        return faketime.MISSING
-    return next(filter(None, map(faketime.refusal, _clock_programs(subject))), "")
-
-
-def _clock_programs(subject: Subject) -> list[str]:
-    """Return the programs whose clocks a fault must set. An empty name stands for those that were not declared."""
-    spec = subject.spec
-    programs = [spec.bin or ""] if subject.adapter is None else list(subject.adapter.clocks(subject.config))
-    if spec.version is not None:
-        programs = [name and Version(spec.version).program(name) for name in programs]
-    return programs
-
-
-def _no_clock_in_container(subject: Subject) -> str:
-    """The harness cannot read a clock inside a container, so the adapter must be able to query a node's time."""
-    assert subject.adapter is not None
-    if not faketime.is_available():
-        return faketime.MISSING
-    if not subject.adapter.tells_clock():
-        return f"{subject.spec.system} does not report its current time, so clock faults cannot be verified"
-    return ""
+    return "" if subject.spec.traits.is_guest else clock_build.obstacle_for_processes()
 
 
 def _no_maintenance(subject: Subject) -> str:
@@ -85,14 +60,9 @@ TUN = Condition(
     lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun",
     remedies=lambda _: remedies.for_tun(),
 )
-CLOCK_LIBRARY = Condition(
-    "cc",
-    _no_fake_clock,
-    on_demand=True,
-    remedies=lambda subject: remedies.for_clocks(_clock_programs(subject)),
-)
-CLOCK_LIBRARY_AND_HOOK = Condition(
-    "cc, `clock`", _no_clock_in_container, on_demand=True, remedies=remedies.for_clocks_in_containers
+CLOCKS = Condition("cc", _no_fake_clock, on_demand=True, remedies=lambda _: remedies.for_clocks())
+CLOCKS_IN_CONTAINERS = Condition(
+    "cc", lambda _: clock_build.obstacle(), on_demand=True, remedies=lambda _: [remedies.COMPILER]
 )
 FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True, remedies=lambda _: remedies.for_fuse())
 SECCOMP = Condition("seccomp", lambda _: points.missing(), on_demand=True)
@@ -140,7 +110,7 @@ PROTOCOL_PROCESSES = Support(
 MAELSTROM_PROCESSES = Support(
     {
         **_EVERYWHERE,
-        ClockPort: CLOCK_LIBRARY,
+        ClockPort: CLOCKS,
         PowerPort: FUSE,
         DataPort: ALWAYS,
         PointPort: SECCOMP,
@@ -158,7 +128,7 @@ THIRD_PARTY_PROCESSES = Support(
         CablePort: ROOT,
         TrafficPort: ROOT_AND_TUN,
         ReplyPort: ROOT_AND_TUN,
-        ClockPort: CLOCK_LIBRARY,
+        ClockPort: CLOCKS,
         PowerPort: FUSE,
         DiskPort: FUSE,
         DataPort: ALWAYS,
@@ -180,7 +150,7 @@ THIRD_PARTY_CONTAINERS = Support(
         CablePort: ALWAYS,
         UpgradePort: IF_UPGRADED,
         MaintenancePort: IF_MAINTAINED,
-        ClockPort: CLOCK_LIBRARY_AND_HOOK,
+        ClockPort: CLOCKS_IN_CONTAINERS,
         DataPort: ALWAYS,
         MembershipPort: IF_DECLARED,
         ClientPort: ALWAYS,

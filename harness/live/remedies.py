@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Sequence
 from importlib.util import find_spec
 
-from harness.live.faults import faketime, lazyfs
+from harness.live.faults import clock_build, lazyfs
 from harness.live.links import packets
 from harness.live.privileges import is_privileged
 from harness.live.third_party import namespaces
-from harness.planning.subject import Subject
 
 AS_ROOT = "run as root"
 NETWORK_PACKAGES = "install iproute2, iptables and util-linux"
@@ -49,20 +47,8 @@ def for_fuse_programs() -> list[str]:
     return steps
 
 
-def for_clocks(programs: Sequence[str]) -> list[str]:
-    """Return no step if one of the programs bypasses clock libraries. An empty name: none is declared."""
-    if any(map(faketime.is_bypassed_by, programs)):
-        return []
-    steps = [] if faketime.is_available() else [COMPILER]
-    if not all(map(shutil.which, programs)):
-        steps.append("list the nodes' `programs` in the client file")
-    return steps or [COMPILER]  # an old libfaketime breaks Python
-
-
-def for_clocks_in_containers(subject: Subject) -> list[str]:
-    assert subject.adapter is not None
-    steps = [] if faketime.is_available() else [COMPILER]
-    if subject.adapter.tells_clock():
-        return steps
-    is_users_own = subject.spec.system.partition(":")[0].endswith(".py")
-    return [*steps, "add a `clock` hook to the client file"] if is_users_own else []
+def for_clocks() -> list[str]:
+    if clock_build.obstacle():
+        return [COMPILER]
+    why = clock_build.obstacle_for_processes()
+    return ["allow ptrace" if why == clock_build.NO_PTRACE else "set TMPDIR"] if why else []

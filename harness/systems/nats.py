@@ -248,9 +248,6 @@ class Nats(Adapter):
         )
         return [CONTAINER_PATH if place.contained else _server(place.config), "--config", str(conf)]
 
-    def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        return (_server(config),)
-
     def files(self, config: Mapping[str, Any]) -> Mapping[str, Path]:
         return {CONTAINER_PATH: Path(_server(config))}
 

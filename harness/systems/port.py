@@ -248,11 +248,6 @@ class Adapter:
         """
         raise NotImplementedError
 
-    def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the programs that must load the clock library for clock faults to be possible."""
-        del config
-        return self.programs
-
     def environment(self) -> dict[str, str]:
         """Return additional, system-specific environment variables for the members."""
         return {}
@@ -279,12 +274,6 @@ class Adapter:
     def reports_leader(self) -> bool:
         """Return whether ``probe`` may report a leader."""
         return type(self).probe is not Adapter.probe
-
-    def tells_clock(self) -> bool:
-        """Return whether members report their wall clocks. For members in containers this is the only way to see that
-        a clock fault had an effect.
-        """
-        return type(self).clock is not Adapter.clock
 
     async def clock(self, client: Client) -> int | None:
         """Return the member's wall clock in ns; None if it does not report it."""

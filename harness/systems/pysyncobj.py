@@ -61,9 +61,6 @@ class PySyncObj(Adapter):
             return ["python3", f"{CONTAINER_PATH}/{NODE.name}", argument]
         return [_python(place.config), "-I", str(NODE), argument]
 
-    def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        return (_python(config),)
-
     def files(self, config: Mapping[str, Any]) -> Mapping[str, Path]:
         """Return the files to copy into the Docker image: the node script and the installed ``pysyncobj`` package."""
         python = Path(_python(config))

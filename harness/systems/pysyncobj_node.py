@@ -6,8 +6,6 @@ It imports nothing of the project, as its interpreter has PySyncObj and may have
 from __future__ import annotations
 
 import json
-import os
-import select
 import socketserver
 import sys
 import threading
@@ -119,15 +117,8 @@ class Server(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
 
-def wait(seconds: Any) -> None:
-    select.select([], [], [], seconds)
-
-
 def main() -> None:
     settings = json.loads(sys.argv[1])
-    if "FAKETIME_TIMESTAMP_FILE" in os.environ:
-        # libfaketime 0.9.10 breaks ``time.sleep`` on Python 3.11 and later.
-        time.sleep = wait
     node = Node(settings)
 
     class Handler(socketserver.StreamRequestHandler):

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -183,27 +182,14 @@ class ClientFileAdapter(Adapter):
         del config
         return self._files
 
-    def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the programs that must load the clock library for clock faults to be enabled.
-
-        If the user's file neither lists programs nor provides a way to read a member's clock, return ``("",)``. This
-        invalid program name disables clock faults. Python hosts an embedded library or an MCP server.
-        """
-        if self.embedded_file or self.clients_start_servers:
-            return self._other_python(config) or sys.executable, *self.programs
-        return self.programs or (() if self.tells_clock() else ("",))
-
     def reports_leader(self) -> bool:
         return "leads" in self._hooks
-
-    def tells_clock(self) -> bool:
-        return "clock" in self._hooks
 
     async def clock(self, client: Client) -> int | None:
         """Return the member's wall clock in ns, using the user's ``clock`` hook, which returns Unix time in
         seconds.
         """
-        if not self.tells_clock():
+        if "clock" not in self._hooks:
             return None
         assert isinstance(client, ThreadedClient)
         seconds = await self._run_hook("clock", *client.endpoint)

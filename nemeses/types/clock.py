@@ -36,13 +36,15 @@ HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
 RATE_PPM_MAX = 900_000
 CLOCKS, BOTH, WALL = "clocks", "both", "wall"
-"""the parameter that says which clocks drift, and its values. A third-party system's record has it too"""
+"""the parameter that says which clocks drift, and its values. A third-party system's record has it too: in
+the detail for the clocks that were set, and in the evidence for those that a server read"""
+MONOTONIC = "monotonic"
+NAMES = {WALL: "wall clock", MONOTONIC: "monotonic clock", BOTH: "wall and monotonic clocks"}
 ASKED_CLOCKS = "asked_clocks"
 """in the record of a drift that could not reach the monotonic clock, although it was meant to"""
 UNREAD = (
     "the process that serves requests on {} did not read the shifted clock; if it uses that clock, raise the "
-    "rate, or check that it is dynamically linked, not written in Go, started with its environment intact, and gets "
-    "its requests directly"
+    "rate, or check that it is started with its environment intact, and gets its requests directly"
 )
 
 
@@ -119,8 +121,8 @@ async def applied(fault: Fault, port: WallClockPort, stream: Draws) -> AsyncIter
         effect.evidence = {"nodes": nodes, "bit": any(nodes[n].get("read", True) for n in shifted)}
         if shifted and not effect.evidence["bit"]:
             effect.evidence["idle"] = UNREAD.format(listing(shifted))
-        if not all(after[n].is_clock_observable for n in chosen.nodes):
-            effect.evidence["observable"] = False
+        if read := {nodes[n][CLOCKS] for n in shifted if CLOCKS in nodes[n]}:
+            effect.evidence[CLOCKS] = read.pop() if len(read) == 1 else BOTH
     finally:
         await skew(0, 0)
 
@@ -130,11 +132,12 @@ def evidence(before: NodeState, after: NodeState, *, is_monotonic: bool = False)
 
     ``is_monotonic`` says that the fault skews the monotonic clock too, so that readings of it count.
     """
-    was_read = (after.clock_reads or 0) > (before.clock_reads or 0)
+    read = [WALL] if (after.clock_reads or 0) > (before.clock_reads or 0) else []
     if is_monotonic and after.monotonic_reads > before.monotonic_reads:
-        was_read = True
+        read.append(MONOTONIC)
     return {
-        **({} if after.clock_reads is None else {"read": was_read}),
+        **({} if after.clock_reads is None else {"read": bool(read)}),
+        **({CLOCKS: read[0] if len(read) == 1 else BOTH} if read else {}),
         "offset_ns": after.clock_offset_ns,
         "rate_ppm": after.clock_rate_ppm,
         "offset_ns_before": before.clock_offset_ns,
@@ -156,7 +159,8 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     if rate:
         parts.append(f"ran {abs(rate):,} ppm too {'fast' if rate > 0 else 'slow'}")
     clocks = "clocks" if targets and were(targets) == "were" else "clock"
-    clocks = {WALL: f"wall {clocks}", BOTH: "wall and monotonic clocks"}.get(detail.get(CLOCKS, ""), clocks)
+    if detail.get(CLOCKS) == WALL:
+        clocks = f"wall {clocks}"
     return Phrase(f"the {clocks} of {listing(targets) or 'a node'}", "", listing(parts) or "was skewed")
 
 
@@ -167,7 +171,9 @@ def _observed(evidence: dict[str, Any]) -> str:
         rate = state.get("rate_ppm", 0) - state.get("rate_ppm_before", 0)
         shifted = [f"moved by {duration(moved)}"] if moved else []
         shifted += [f"ran {rate:,} ppm faster" if rate > 0 else f"ran {-rate:,} ppm slower"] if rate else []
-        parts.append(f"{name}'s clock {' and '.join(shifted) or 'was unchanged'}")
+        parts.append(
+            f"{name}'s {NAMES.get(state.get(CLOCKS, ''), 'clock')} {' and '.join(shifted) or 'was unchanged'}"
+        )
         if shifted and state.get("read") is False:
             parts[-1] = f"{name} did not read the shifted clock"
     return "; ".join(parts)
@@ -234,7 +240,6 @@ FAMILY = Family(
     evidence="the process that serves requests read the shifted clock",
     details="A drift affects the wall clock and the monotonic clock. Generated drifts keep within a declared "
     "`drift_ppm`, and most of them reach it. Correct leases assume such a bound, so for a third-party system that "
-    "declares none, they affect only the wall clock. So do all drifts in the guest and with libfaketime. The record "
-    "of a third-party system says which clocks drifted. Outside the guest, its programs must read the time through "
-    "the C library, and in containers it also needs the `clock` hook.",
+    "declares none, they affect only the wall clock. So do all drifts in the guest. The evidence names the "
+    "[clocks](systems.md#clocks) that each server read.",
 )

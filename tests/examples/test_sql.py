@@ -49,7 +49,7 @@ WALL_CLOCK = """
 """
 
 
-@pytest.mark.needs("postgresql", "namespaces", "faketime")
+@pytest.mark.needs("postgresql", "namespaces", "clocks")
 def test_the_clock_of_postgresql_jumps(call, store, tmp_path):
     system = tmp_path / "client.py"
     system.write_text((EXAMPLES / "postgresql.py").read_text() + WALL_CLOCK)

@@ -74,12 +74,6 @@ def _debian_image() -> str:
     return "" if is_built else "run `EXTRA=apt compose/base-image.sh splitbrain-debian`"
 
 
-def _faketime() -> str:
-    from harness.live.faults import faketime  # noqa: PLC0415
-
-    return "" if faketime.library() else "libfaketime is not installed"
-
-
 def _fuse() -> str:
     from harness.live.faults import lazyfs  # noqa: PLC0415
 
@@ -139,6 +133,7 @@ NEEDS = {
     "git": Need(("git",), ("git",)),
     "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),
+    "older-java": _variable("OLDER_JAVA_HOME"),
     "older-python": Need(packages=("python3",), missing=_older_python),
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
@@ -165,15 +160,13 @@ NEEDS = {
         privileged=True,
         missing=_docker,
     ),
+    "clocks": Need(includes=("cc",), privileged=True),  # for their tracer, as with ptrace
     "compose": Need(("docker-compose",), includes=("docker",)),
     "debian-image": Need(includes=("docker",), missing=lambda: _docker() or _debian_image()),
     "dockerd": Need(
         ("dockerd", "docker"),
         includes=("docker", "namespaces"),
         missing=_file("/proc/self/ns/time"),
-    ),
-    "faketime": Need(
-        packages=("faketime",), includes=("cc",), hidden={"SPLITBRAIN_LIBFAKETIME": "{}"}, missing=_faketime
     ),
     "fuse": Need(("fusermount3",), ("fuse3",), privileged=True, missing=_fuse),
     "guest": Need(includes=("ip", "iptables"), missing=_guest),

@@ -15,7 +15,6 @@ import docker
 import docker.errors
 import pytest
 
-from harness.live.faults import faketime
 from tests.needs.catalog import NEEDS
 from tests.needs.plugin import COLLECTED, declared
 from tests.text import mentions
@@ -116,7 +115,6 @@ def test_an_unknown_need_is_an_error(tmp_path: Path) -> None:
 def test_nothing_optional_is_in_sight() -> None:
     programs = [name for need in NEEDS.values() for program in need.programs for name in program.split("|")]
     assert [name for name in programs if shutil.which(name)] == []
-    assert faketime.library() is None
     assert os.environ["DOCKER_HOST"].endswith("/undeclared-docker")
     with pytest.raises(docker.errors.DockerException):
         docker.from_env()

@@ -1,4 +1,4 @@
-"""The harness's side of the option ``breakpoints``: writes the plan for tracer.py, and puts nodes under it."""
+"""The harness's side of tracer.py: writes the plan for the option ``breakpoints``, and has nodes traced."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ import struct
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from harness.live.faults import clock_build
 from harness.live.processes import tracer
 from harness.live.processes.tracer import LOG, PLAN, REFUSED, Breakpoint
 
@@ -37,24 +38,33 @@ def has_pending_lines(directory: str) -> bool:
 
 
 @contextmanager
-def tracing(directory: str | None) -> Iterator[Callable[[], None] | None]:
-    """Yield a function that a child calls between fork and exec to be traced; None if there is nothing to observe.
+def tracing(directory: str | None, *, clocks: bool = False) -> Iterator[Callable[[], None] | None]:
+    """Yield a function that a child calls between fork and exec to be traced; None if there is nothing to do.
 
-    The processes that are still traced at the end are killed.
+    ``directory`` has the breakpoints, and ``clocks`` says that the nodes have a ``VdsoClock``. The processes that are
+    still traced at the end are killed.
     """
-    if directory is None or not has_pending_lines(directory):
+    plan = directory if directory is not None and has_pending_lines(directory) else ""
+    if not plan and not clocks:
         yield None
         return
+    with ExitStack() as cleanup:
+        library = str(clock_build.install(cleanup) / clock_build.TRACER) if clocks else ""
+        yield cleanup.enter_context(_tracer(plan, library))
+
+
+@contextmanager
+def _tracer(directory: str, clock_library: str) -> Iterator[Callable[[], None]]:
     own, other = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with other:
-        command = [sys.executable, "-IS", tracer.__file__, directory]
+        command = [sys.executable, "-IS", tracer.__file__, directory, clock_library]
         process = subprocess.Popen(command, stdin=other.fileno(), start_new_session=True)
     try:
         yield partial(_await_tracer, own, process.pid)
     finally:
         own.shutdown(socket.SHUT_RDWR)  # a forked helper may have a copy of it
         own.close()
-        if process.wait():
+        if process.wait() and directory:
             with suppress(OSError):
                 tracer.write_log(directory, REFUSED, f"the tracer ended with status {process.returncode}")
 

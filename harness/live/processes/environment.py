@@ -79,7 +79,8 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     points = Points() if support(subject).provides(subject, PointPort) else None
     builds = builds_of(spec, folder) if spec.bin is None else {}
     cleanup = ExitStack()
-    await_tracer = cleanup.enter_context(tracing(BREAKPOINTS.of(spec)))
+    needs_vdso = fake_clock and not spec.traits.is_guest
+    await_tracer = cleanup.enter_context(tracing(BREAKPOINTS.of(spec), clocks=needs_vdso))
     reaper = Reaper()
     proxies = (
         LinkProxies(spec.node_names(), streams, half_open=HALF_OPEN.of(spec))

@@ -124,7 +124,7 @@ class ProcessRunner(LocalRunner):
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
     ``points`` intercepts its system calls, and otherwise ``traces_files`` records each file that it reads.
-    ``await_tracer`` gives its programs breakpoints (breakpoints.py).
+    ``await_tracer`` gives its programs breakpoints and the fake clock (breakpoints.py).
     """
 
     writes_log = True
@@ -159,7 +159,7 @@ class ProcessRunner(LocalRunner):
         """in the environment of all the node's processes, even of those that leave its process group"""
         self._enter = [] if namespace is None else namespace.prefix
         self._network = "" if namespace is None else namespace.network
-        helpers = (self._enter and shutil.which(self._enter[0]), fake_clock and fake_clock.library)
+        helpers = (self._enter and shutil.which(self._enter[0]), *(fake_clock.files if fake_clock else ()))
         self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
         """the first process. It is reaped only when the node has ended, so that its pid keeps naming its group"""
@@ -238,8 +238,8 @@ class ProcessRunner(LocalRunner):
             raise StartError(f"node {self.name}: cannot run {e.filename or command[0]}: {e.strerror}") from e
         self.first_pid = self.pid
         self._reaper.watch(self.pid)
-        if self.fake_clock is not None and (pipe := self._request_pipe) is not None:
-            self.fake_clock.expect_requests_on(pipe)
+        if self.fake_clock is not None:
+            self.fake_clock.expect_requests(self.program.ports, self._request_pipe)
         self._ended = asyncio.Event()
         self._is_killed = False
         self._is_starting = True
@@ -287,7 +287,7 @@ class ProcessRunner(LocalRunner):
             )
 
     def _environment(self) -> dict[str, str]:
-        clock = {} if self.fake_clock is None else self.fake_clock.environment(ports=self.program.ports)
+        clock = {} if self.fake_clock is None else self.fake_clock.environment()
         return {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
 
     def _prepare_child(self, watch: Callable[[], None] | None) -> None:

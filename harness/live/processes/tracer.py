@@ -1,9 +1,10 @@
-"""Traces the nodes of one cluster, and logs the first hit of each breakpoint. It works on x86-64 Linux.
+"""Traces the nodes of one cluster, to give their programs fake clocks, breakpoints (only on x86-64) or both.
 
-This standalone script gets a directory with the files ``PLAN`` and ``LOG``, which several clusters may share. Its
-standard input is a socket. Before a child of the harness executes a node's program, it sends its pid and the end of
-a pipe there, and waits until the script closes that pipe. So the script is no part of a node: faults do not reach
-it, and the nodes remain the harness's children.
+This standalone script has two arguments, and either may be empty: a directory with the files ``PLAN`` and ``LOG``,
+which several clusters may share, and the library of faults/clock_tracer.c. Its standard input is a socket. Before a
+child of the harness executes a node's program, it sends its pid and the end of a pipe there, and waits until the
+script closes that pipe. So the script is no part of a node: faults do not reach it, and the nodes remain the
+harness's children.
 
 Each line of ``PLAN`` is a breakpoint: ``OFFSET BYTE LINES PATH``. It has the offset in a program or library, the byte
 that belongs there, and the numbers that stand for its source lines. Without those, it is the empty function that the
@@ -15,7 +16,7 @@ dynamic loader calls when it has mapped libraries.
 | `ran LINE` | a thread has reached this line. No process gets its breakpoints any more |
 | `refused REASON` | a process ran without its breakpoints |
 
-Once all lines have run, each thread is released at its next stop, and no new process is traced.
+Without fake clocks, once all lines have run, each thread is released at its next stop, and no new process is traced.
 """
 
 from __future__ import annotations
@@ -137,9 +138,10 @@ class Memory:
 
 
 class Tracer:
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, clock_library: str) -> None:
         self._directory = directory
-        self._breakpoints = read_plan(directory)
+        self._breakpoints = read_plan(directory) if directory else []
+        self._clocks = ctypes.CDLL(clock_library) if clock_library else None
         self._plan: dict[str, list[Breakpoint]] = {}
         for one in self._breakpoints:
             self._plan.setdefault(one.path, []).append(one)
@@ -150,9 +152,10 @@ class Tracer:
         self._libc.ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
 
     def attach(self, pid: int) -> None:
-        """Trace a process and its future descendants, unless all lines have run."""
-        self._pending = pending_lines(self._directory, self._breakpoints)
-        if not self._pending:
+        """Trace a process and its future descendants, unless nothing is left to do."""
+        if self._breakpoints:
+            self._pending = pending_lines(self._directory, self._breakpoints)
+        if not self._pending and not self._clocks:
             return
         try:
             self._ptrace(SEIZE, pid, OPTIONS)
@@ -176,10 +179,19 @@ class Tracer:
     def _resume(self, thread: int, number: int, event: int) -> None:
         if event == EVENT_STOP:  # a pause, its end, or the start of a thread
             # A forked child has copies of its parent's breakpoints, and may soon hide its memory.
-            with suppress(OSError):
-                self._memory_of(thread)
+            if self._breakpoints:
+                with suppress(OSError):
+                    self._memory_of(thread)
             self._libc.ptrace(CONTINUE if number == signal.SIGTRAP else LISTEN, thread, None, None)
             return
+        if event == EVENT_EXEC and self._clocks:
+            self._clocks.give_vdso(thread)
+        if self._breakpoints:
+            self._resume_with_breakpoints(thread, number, event)
+        else:
+            self._libc.ptrace(CONTINUE, thread, None, 0 if event else number)
+
+    def _resume_with_breakpoints(self, thread: int, number: int, event: int) -> None:
         request, delivered = CONTINUE, 0 if event else number
         try:
             if event == EVENT_EXEC:
@@ -191,7 +203,7 @@ class Tracer:
             if not self._pending:
                 memory = self._memory_of(thread)
                 self._disarm_needless(memory, list(memory.armed))
-                request = DETACH
+                request = CONTINUE if self._clocks else DETACH
         except ProcessLookupError, FileNotFoundError:  # it has been killed
             pass
         except OSError as e:
@@ -264,7 +276,7 @@ class Tracer:
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
     def _log(self, kind: str, text: object) -> None:
-        if (kind, text) not in self._logged:
+        if self._directory and (kind, text) not in self._logged:
             self._logged.add((kind, text))
             write_log(self._directory, kind, text)
 
@@ -283,17 +295,17 @@ def _attach_waiting(tracer: Tracer, harness: socket.socket) -> bool:
             os.close(pipe)
 
 
-def main(directory: str) -> None:
+def main(directory: str, clock_library: str) -> None:
     events = {signal.SIGCHLD, signal.SIGIO}
     signal.pthread_sigmask(signal.SIG_BLOCK, events)
     harness = socket.socket(fileno=0)
     fcntl.fcntl(harness, fcntl.F_SETOWN, os.getpid())
     fcntl.fcntl(harness, fcntl.F_SETFL, os.O_ASYNC | os.O_NONBLOCK)
-    tracer = Tracer(directory)
+    tracer = Tracer(directory, clock_library)
     while _attach_waiting(tracer, harness):
         while signal.sigwait(events) == signal.SIGCHLD:
             tracer.handle_stops()
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])

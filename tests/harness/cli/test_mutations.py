@@ -140,8 +140,8 @@ NEEDS = {
     "nats": [pytest.mark.nightly, pytest.mark.needs("nats", "tun", "fuse")],
     "power-loss": [pytest.mark.needs("etcd", "redis", "tun", "fuse")],
     "protocols": [pytest.mark.needs("docker")],
-    "pysyncobj": [pytest.mark.needs("tun", "faketime")],
-    "redis": [pytest.mark.needs("redis", "tun", "faketime")],
+    "pysyncobj": [pytest.mark.needs("tun", "clocks")],
+    "redis": [pytest.mark.needs("redis", "tun", "clocks")],
     "zookeeper": [pytest.mark.nightly, pytest.mark.needs("zookeeper", "tun")],
 }
 

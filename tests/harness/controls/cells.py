@@ -72,8 +72,6 @@ class FaultCell:
             return "one node"
         if self.mechanism in (POWER_LOSS, DISK_ERROR) and self.environment == "docker":
             return "needs FUSE"
-        if self.mechanism is CLOCK and self.server.is_go and self.environment != "vm":
-            return "Go"
         return ""
 
     def run(self, splitbrain: Path, directory: Path, seed: int, options: Mapping[str, str]) -> Outcome:
@@ -117,7 +115,7 @@ class FaultCell:
         }
 
     def _flags(self) -> list[str]:
-        config = self.server.unsynced if self.mechanism is POWER_LOSS else {}
+        config = {POWER_LOSS: self.server.unsynced, CLOCK: self.server.verbose}.get(self.mechanism, {})
         # Later writes would hide a loss.
         time_limit_s = START_S + 1 if self.mechanism in (POWER_LOSS, DAMAGE) else self._stop_s + 1
         # These signs need an answer after the restart.

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -144,8 +145,20 @@ def damage(server: Server, observation: Observation) -> Sign:
     return lost_data(observation) if server.nodes == 1 else NOT_LOGGED
 
 
-def shifted_clock(_: Server, observation: Observation) -> Sign:
-    """Every port that tells the time was ahead by the fault's offset."""
+def _is_offset(seconds: float) -> bool:
+    return abs(seconds - OFFSET_S) < OFFSET_S / 10
+
+
+def logged_leap(pattern: str, observation: Observation) -> float:
+    """Return the longest step forward between two timestamps of the log, in seconds."""
+    times = [datetime.fromisoformat(text.replace("/", "-")) for text in re.findall(pattern, observation.log)]
+    if len(times) < 2:
+        raise UnobservedError("the server's log has no timestamps")
+    return max(later - earlier for earlier, later in pairwise(times)).total_seconds()
+
+
+def shifted_clock(server: Server, observation: Observation) -> Sign:
+    """Every port that tells the time was ahead by the fault's offset, and so was the log if it is examined."""
     errors: dict[int, list[float]] = {}
     for answer in observation.answers:
         if "clock" in answer:
@@ -153,7 +166,11 @@ def shifted_clock(_: Server, observation: Observation) -> Sign:
     if not errors:
         raise UnobservedError("the server never told its time")
     ahead = min(max(of_port) - of_port[0] for of_port in errors.values())
-    return Sign(abs(ahead - OFFSET_S) < OFFSET_S / 10, f"its clock was ahead by {ahead:.0f} s")
+    text = f"its clock was ahead by {ahead:.0f} s"
+    if not server.log_time:
+        return Sign(_is_offset(ahead), text)
+    leap = logged_leap(server.log_time, observation)
+    return Sign(_is_offset(ahead) and _is_offset(leap), f"{text}, and its log leapt by {leap:.0f} s")
 
 
 @dataclass(frozen=True, eq=False)

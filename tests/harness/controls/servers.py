@@ -29,7 +29,10 @@ class Server:
     """the file to damage, if it also reads files whose damage it cannot notice; otherwise Splitbrain chooses"""
     has_checksums: bool = True
     """Without them, it could not notice a flipped bit, so a sector is zeroed instead."""
-    is_go: bool = False
+    log_time: str = ""
+    """its log's timestamp, if the log must show a clock fault too"""
+    verbose: Mapping[str, Any] = field(default_factory=dict)
+    """the settings with which it logs all the time"""
 
 
 SERVERS = (
@@ -71,7 +74,8 @@ SERVERS = (
         unsynced={"flag": "--unsafe-no-fsync"},
         # A record is parsed before its checksum is compared.
         damage=r'crc mismatch|failed to read WAL|failed to repair|repaired|"error":"proto: ',
-        is_go=True,
+        log_time=r'"ts":"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)',
+        verbose={"flag": "--log-level=debug"},
     ),
     Server(
         "zookeeper",
@@ -90,7 +94,8 @@ SERVERS = (
         isolation_s=22,
         file="jetstream/$G/streams/elements/msgs/*.blk",
         restored=r"Restored (\d+) messages",
-        is_go=True,
+        log_time=r"\] (\d{4}/\d\d/\d\d \d\d:\d\d:\d\d)",
+        verbose={"flag": "--debug"},
     ),
     Server(
         "mongodb",

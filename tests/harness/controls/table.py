@@ -5,7 +5,7 @@
 
 A cell is named server/environment/mechanism. The last "mechanism", pair, runs the server's campaign from
 examples/controls. The exit code is 1 if a cell disagrees or proves nothing. All cells together need root, FUSE,
-libfaketime, Docker, the guest's kernel, and the servers on the PATH; the nightly step `controls` installs them.
+cc, Docker, the guest's kernel, and the servers on the PATH; the nightly step `controls` installs them.
 """
 
 from __future__ import annotations

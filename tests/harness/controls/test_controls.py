@@ -40,6 +40,13 @@ def reported(name, *values):
     return Observation([{"time": time, "port": 1, name: value} for time, value in enumerate(values)], "")
 
 
+def told_and_logged(*minutes):
+    log = "".join(
+        f"[7] 2030/01/01 10:{minute:02}:00.5 [DBG] Client connection created\n" for minute in minutes
+    )
+    return reported("clock", 50, 51 + OFFSET_S, 52)._replace(log=log)
+
+
 def restarted(stored, line):
     return Observation([{"time": time, "stored": stored} for time in AROUND_FAULT], line, failures=[4])
 
@@ -95,6 +102,7 @@ def test_a_claim_must_match_the_sign(took_effect, is_shown, is_reachable, expect
             restarted_at_once("Restored 20 messages"),
             restarted_at_once("Restored 39 messages"),
         ),
+        (CLOCK, "nats", told_and_logged(0, 5, 0), told_and_logged(0, 0, 1)),
         (CLOCK, "redis", reported("clock", 50, 51 + OFFSET_S, 52), reported("clock", 50, 55, 52)),
     ],
 )
@@ -123,12 +131,12 @@ def test_a_poor_observation_proves_nothing(mechanism, observation):
 
 def test_the_results_replace_only_the_table_in_the_manual(tmp_path):
     cells = {cell.name: cell for cell in CELLS}
-    results = {"etcd/process/kill": Result.DISAGREES, "etcd/process/clock": Result.OUT_OF_REACH}
+    results = {"etcd/docker/kill": Result.DISAGREES, "etcd/docker/power-loss": Result.OUT_OF_REACH}
     table = manual.markdown({cells[name]: Outcome(result, "") for name, result in results.items()})
     header, _, row = ([text.strip() for text in line.split("|")] for line in table.splitlines())
     texts = dict(zip(header, row, strict=True))
     assert (texts["Server"], texts["Kill"], texts["Pause"]) == ("etcd", "**Disagrees**", "")
-    assert "Go" in texts["Clock"]
+    assert "FUSE" in texts["Power loss"]
 
     page = tmp_path / "systems.md"
     page.write_text(f"before\n{manual.BEGIN}old\n{manual.END}after\n")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 import pytest
@@ -10,12 +9,11 @@ import pytest
 from harness.hunting.search_space.space import SearchSpace, never_generated, search_space, tried
 from harness.limitations import Effect, Kind, Limitation, having
 from harness.live import remedies
-from harness.live.faults import faketime, lazyfs
+from harness.live.faults import lazyfs
 from harness.planning.spec import RunSpec
 from tests.harness.systems.client_files import WHOLE
 from tests.text import mentions
 
-PROGRAMS = "programs = ['true']"
 OF_THE_NETWORK = {"partition", "link", "lose-reply"}
 
 
@@ -50,7 +48,7 @@ def test_one_line_names_the_missing_faults_and_every_remedy(hunt, monkeypatch):
     space = hunt()
     found = weakness(space)
     assert set(found.names) >= {*OF_THE_NETWORK, "clock", "power-loss", "disk"}
-    assert mentions(found.brief, *found.names, "as root", "`programs`", "fuse", "--promise")
+    assert mentions(found.brief, *found.names, "as root", "C compiler", "fuse", "--promise")
     assert not any(set(found.names) & set(note.names) for note in never_generated(space))
 
 
@@ -75,10 +73,9 @@ def test_a_single_node_misses_no_partition(hunt):
     assert any("partition" in note.names and mentions(note.subject, "few") for note in never_generated(space))
 
 
-@pytest.mark.needs("namespaces", "faketime", "fuse")
-def test_nothing_is_missing_with_root_the_packages_and_the_declaration(hunt):
-    assert weakness(hunt()).names == ("clock",)
-    space = hunt(PROGRAMS)
+@pytest.mark.needs("namespaces", "clocks", "fuse")
+def test_nothing_is_missing_with_root_and_the_packages(hunt):
+    space = hunt()
     assert weakness(space) is None
     notes = never_generated(space)
     assert any("second-failure" in note.names and "--nemesis" in note.subject for note in notes)
@@ -93,16 +90,6 @@ def test_a_missing_package_is_named(hunt, monkeypatch):
     assert "power-loss" in found.names
     assert mentions(found.remedy, "install mfusepy")
     assert not mentions(found.remedy, "fuse3")
-
-
-def test_no_package_helps_a_program_that_bypasses_libfaketime(hunt, tmp_path):
-    program = tmp_path / "server"
-    program.write_bytes(Path(shutil.which("true")).read_bytes() + faketime.GO)
-    program.chmod(0o755)
-    assert "clock" in weakness(hunt(PROGRAMS)).names
-    space = hunt(f"programs = [{str(program)!r}]")
-    assert "clock" not in weakness(space).names
-    assert any("clock" in note.names for note in never_generated(space))
 
 
 def test_a_machine_that_can_never_inject_a_fault_gets_a_note(hunt, monkeypatch):
@@ -139,9 +126,9 @@ HOSTED = {
 }
 
 
-@pytest.mark.needs("faketime")
+@pytest.mark.needs("clocks")
 @pytest.mark.parametrize("kind", HOSTED)
-def test_a_system_that_our_python_hosts_needs_no_programs_for_clock_faults(tmp_path, kind):
+def test_a_system_that_our_python_hosts_gets_clock_faults(tmp_path, kind):
     (file := tmp_path / "hosted.py").write_text(HOSTED[kind])
     space = search_space(RunSpec(system=str(file), env="process"), ["register"])
     assert space.has("clock:jump")

@@ -42,7 +42,7 @@ SYSTEMS: dict[str, dict[str, Any]] = {
     },
 }
 PROGRAMS = {"docker": ["docker"], "ssh": ["sshd"], "Compose file": ["compose"]}
-CONDITIONS = {"root": "tun", "FUSE": "fuse", "seccomp": "seccomp", "cc": "faketime", "TUN": "tun"}
+CONDITIONS = {"root": "tun", "FUSE": "fuse", "seccomp": "seccomp", "cc": "clocks", "TUN": "tun"}
 """a word in a cell -> the need (tests/needs/catalog.py) that meets it"""
 SEEDS = (1, 2, 3)
 """on a busy machine, the faults of a short run may all miss"""

@@ -153,7 +153,7 @@ def test_a_hunt_names_a_wrong_path_although_the_client_has_no_registers(call):
     refused(call("hunt", "--system", "./db.py", "--option", "config={python: missing}"), "config.python")
 
 
-@pytest.mark.needs("faketime")
+@pytest.mark.needs("clocks")
 def test_a_wrong_path_is_rejected_before_its_clock_is_examined(call):
     refused(run(call, "missing/python", "--nemesis", "clock"), "config.python")
 

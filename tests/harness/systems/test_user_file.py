@@ -60,7 +60,6 @@ def test_what_a_file_lacks_is_named(tmp_path: Path, old: str, new: str, words: s
 
 def test_a_file_may_tell_its_members_clocks(tmp_path: Path) -> None:
     silent, telling = of(tmp_path, WHOLE), of(tmp_path, WHOLE + "def clock(host, port): return port + 0.5")
-    assert (silent.tells_clock(), telling.tells_clock()) == (False, True)
     place = Place("n0", {"n0": "127.0.0.1"}, tmp_path, {})
     assert asyncio.run(telling.clock(telling.client(place))) == 9000_500_000_000
     assert asyncio.run(silent.clock(silent.client(place))) is None

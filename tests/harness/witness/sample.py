@@ -5,7 +5,7 @@
     python -m tests.harness.witness.sample '^protocol/sim' --schedule 'kill n0 0.5-4; kill n0 1-1.5'
 
 REGEX selects setups by name. Each gets every rule alone, the fixed overlaps, and generated schedules. The exit code
-is 1 if a schedule disagrees. All setups together need root, FUSE, libfaketime, sshd, the image splitbrain-base and
+is 1 if a schedule disagrees. All setups together need root, FUSE, cc, sshd, the image splitbrain-base and
 the guest's kernel.
 """
 

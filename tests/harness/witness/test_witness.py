@@ -53,9 +53,9 @@ def test_generated_schedules_agree_in_simulation(tmp_path: Path) -> None:
         ("maelstrom/process/daemon", "pause n0 0.5-2; restart n1 1-2; kill n0 2.5-3"),
         pytest.param("client/process/forking", "pause n0 1-3", marks=pytest.mark.needs("namespaces")),
         pytest.param(
-            "maelstrom/process/direct", "fast n0 1-4; fast-wall n1 1-4", marks=pytest.mark.needs("cc")
+            "maelstrom/process/direct", "fast n0 1-4; fast-wall n1 1-4", marks=pytest.mark.needs("clocks")
         ),
-        pytest.param("maelstrom/process/no-environment", "ahead n0 1-3", marks=pytest.mark.needs("faketime")),
+        pytest.param("maelstrom/process/no-environment", "ahead n0 1-3", marks=pytest.mark.needs("clocks")),
         pytest.param(
             "maelstrom/process/files-elsewhere", "power-loss n0 1-2", marks=pytest.mark.needs("fuse")
         ),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 
 from observer import Status, Stream, Web, observe
@@ -34,9 +35,11 @@ class Monitor(Web):
 
 
 class Observed(nats.Nats):
+    settings: Mapping[str, str] = {**nats.Nats.settings, "flag": "a further argument of nats-server"}
+
     def command(self, place: Place) -> list[str]:
         observe(place, {nats.PORT: Ping, nats.MONITOR_PORT: Monitor})
-        return super().command(place)
+        return [*super().command(place), *place.config.get("flag", "").split()]
 
 
 ADAPTER = Observed()

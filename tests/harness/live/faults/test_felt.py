@@ -76,7 +76,7 @@ def injected(folder: Path, script: str, fault: Fault, *earlier: Fault) -> tuple[
     return outcome.verdict, recorded
 
 
-@pytest.mark.needs("faketime", "cc")
+@pytest.mark.needs("clocks")
 @pytest.mark.parametrize(
     ("script", "is_felt"),
     [
@@ -102,10 +102,10 @@ def injected(folder: Path, script: str, fault: Fault, *earlier: Fault) -> tuple[
 def test_a_clock_fault_counts_if_the_server_reads_it(tmp_path: Path, script: str, is_felt: bool) -> None:
     verdict, fault = injected(tmp_path, script, JUMP)
     assert (verdict, fault.took_effect) == ("valid" if is_felt else "unknown", is_felt)
-    assert is_felt or mentions(fault.idle, "n0", "dynamically linked")
+    assert is_felt or mentions(fault.idle, "n0", "environment")
 
 
-@pytest.mark.needs("faketime", "cc")
+@pytest.mark.needs("clocks")
 @pytest.mark.nightly
 def test_a_clock_fault_counts_for_a_node_that_starts_during_it(tmp_path: Path) -> None:
     kill = Fault(start_ms=100, stop_ms=500, family="kill", shape="all", target="all")

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from pathlib import Path
 
 import pytest
 
-from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
-from harness.live.faults import clock_shim, disk, faketime
+from harness.live.faults import disk
 from harness.live.faults.damager import Damager
 from harness.live.remote.local import LocalRemote
-from harness.planning.plan import check_spec
-from harness.planning.spec import RunSpec
 from nemeses.port import Damage
 from nodes.clock import moment
 from tests.harness.live.clusters import ECHO, Client, live, script, until
@@ -125,10 +121,9 @@ def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(tmp_pa
 
 
 @pytest.mark.nightly
-@pytest.mark.needs("faketime")
+@pytest.mark.needs("clocks")
 def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Path) -> None:
     binary = script(tmp_path, CLOCK)
-    assert faketime.refusal(binary) == ""
 
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
@@ -164,29 +159,6 @@ def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Pa
         await reaches(0)
 
     live(main, tmp_path / "run", nodes=1, bin=binary, nemesis=["clock"])
-
-
-@pytest.mark.needs("faketime")
-def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
-    go = tmp_path / "go"
-    go.write_bytes(b"\x7fELF" + b"/lib64/ld-linux-x86-64.so.2" + bytes(100) + faketime.GO)
-    static = tmp_path / "static"
-    static.write_bytes(b"\x7fELF" + bytes(100))
-    assert "written in Go" in faketime.refusal(str(go))
-    assert "statically linked" in faketime.refusal(str(static))
-    assert "No such file" in faketime.refusal(str(tmp_path / "none"))
-    for binary in (str(go), str(static)):
-        with pytest.raises(UsageError, match="'clock' is not supported"):
-            check_spec(RunSpec(env="process", bin=binary, workload="echo", nemesis=["clock"]))
-
-
-@pytest.mark.needs("faketime")
-def test_refusals_of_clock_faults_say_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(faketime, "_breaks_sleep", lambda _: True)
-    monkeypatch.setattr(clock_shim, "compiled", bytes)
-    assert "install a C compiler" in faketime.refusal(sys.executable)
-    assert faketime.refusal("sh") == ""
-    assert "programs = [...]" in faketime.refusal("")
 
 
 @pytest.mark.nightly

@@ -25,12 +25,13 @@ TICK_S = 0.02
 DATA = Path(os.environ["SPLITBRAIN_DATA"])
 VERSION = Path(__file__).parent.name
 LIBC = ctypes.CDLL("libc.so.6")
+SYS_CLOCK_GETTIME = {"x86_64": 228, "aarch64": 113}[os.uname().machine]
 
 
 def true_ns() -> int:
-    """Read the monotonic clock from the C library itself, past any library that is preloaded."""
+    """Read the monotonic clock with a system call, past the vDSO and any library that is preloaded."""
     now = (ctypes.c_long * 2)()
-    LIBC.clock_gettime(time.CLOCK_MONOTONIC, now)
+    LIBC.syscall(SYS_CLOCK_GETTIME, time.CLOCK_MONOTONIC, now)
     return now[0] * 10**9 + now[1]
 
 
