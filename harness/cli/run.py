@@ -277,8 +277,8 @@ def _describe_extent(total: Figures) -> str:
         f"{count(total.runs, 'run')}: {total.counts.brief}",
         f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok",
     ]
-    effective = sum(effects.effective for effects in total.bite.values())
-    injected = sum(effects.injected for effects in total.bite.values())
+    effective = sum(effects.effective for effects in total.fault_effects.values())
+    injected = sum(effects.injected for effects in total.fault_effects.values())
     if injected:
         parts.append(f"{effective:,} of {count(injected, 'fault')} took effect")
     return "; ".join(parts)
@@ -288,7 +288,7 @@ def _say_details(state: State, judgement: Judgement) -> None:
     """Print a campaign's totals, those of its previous execution, and the result of each pass criterion."""
     total = state.figures
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
-    if total.bite:
+    if total.fault_effects:
         say(f"faults that took effect: {effects_text(total)}")
     earlier_executions = state.trend[:-1]  # The trend ends with the present execution.
     if earlier_executions:

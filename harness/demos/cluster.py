@@ -123,7 +123,7 @@ class _Progress(CampaignProgress):
             say(f"  {run_line(entry)}")
             return
         expected = ", as expected" if entry.caught else ""
-        say(f"  {entry.group} ({', '.join(entry.bite)}): {entry.verdict}{expected}")
+        say(f"  {entry.group} ({', '.join(entry.fault_effects)}): {entry.verdict}{expected}")
 
 
 class Demo:

@@ -118,7 +118,7 @@ def _trouble(space: SearchSpace, family: str, spec: RunSpec, result: Entry | Job
         return Row(PART, Status.PROBLEM, result.why, again)
     if result.verdict == "unknown" and result.undecided != "bite":
         return Row(PART, Status.WARNING, f"the run had no verdict: {_reason(result)}", again)
-    if not any(counts.effective for counts in result.bite.values()):
+    if not any(counts.effective for counts in result.fault_effects.values()):
         return Row(PART, Status.NOTE, "it was injected once, but had no effect")
     return None
 

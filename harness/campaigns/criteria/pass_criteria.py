@@ -253,17 +253,17 @@ def _check_fault_effects(gate: Gate, total: Figures, entries: Sequence[Entry], c
     if isinstance(gate.min_effective, dict):
         minimum_by_type = gate.min_effective
     else:
-        minimum_by_type = dict.fromkeys(total.bite, gate.min_effective)
+        minimum_by_type = dict.fromkeys(total.fault_effects, gate.min_effective)
     for fault_type, minimum in sorted(minimum_by_type.items()):
         fraction = total.effective_fraction(fault_type)
         measured = "none injected" if fraction is None else f"{fraction:.3f}"
-        with_faults = [entry for entry in entries if fault_type in entry.bite]
+        with_faults = [entry for entry in entries if fault_type in entry.fault_effects]
         checklist.add(
             f"faults of {fault_type} that bit",
             f"fraction of {fault_type} faults that took effect: {measured} (minimum {minimum:g})",
             met=fraction is not None and fraction >= minimum,
             code=UNKNOWN,
-            violating=[entry for entry in with_faults if entry.bite[fault_type].ineffective],
+            violating=[entry for entry in with_faults if entry.fault_effects[fault_type].ineffective],
         )
 
 
@@ -406,7 +406,7 @@ def _unmeasured_criteria(
     if not is_partial:
         # A minimum for a named fault type is never unmeasured: it is not met if no such fault was injected.
         has_overall_minimum = not isinstance(gate.min_effective, dict) and gate.min_effective > 0
-        if has_overall_minimum and not total.bite:
+        if has_overall_minimum and not total.fault_effects:
             reasons["min_effective"] = "no faults were injected"
         if not _byzantine_runs(entries):
             reasons["identify_byzantine"] = "no Byzantine faults were injected"

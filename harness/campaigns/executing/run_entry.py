@@ -123,7 +123,7 @@ def _add_metrics(entry: Entry, metrics: dict[str, Any]) -> None:
     """Add the counts and times from the run's summary."""
     entry.operations = int(metrics.get("operations", 0))
     entry.ok = int(metrics.get("ok", 0))
-    entry.bite = msgspec.convert(metrics.get("bite", {}), dict[str, FaultEffects])
+    entry.fault_effects = msgspec.convert(metrics.get("bite", {}), dict[str, FaultEffects])
     entry.shapes = msgspec.convert(metrics.get("shapes", {}), dict[str, FaultEffects])
     entry.late_s = metrics.get("late_s")
     entry.leader_changes = metrics.get("leader_changes") if metrics.get("leaders") else None

@@ -112,7 +112,7 @@ def _default_rows(run: Entry) -> dict[str, str]:
     """Return a row for each fault type of a run, or for the variant if the campaign named only one."""
     if not run.recipe and len(run.nemesis) == 1 and run.nemesis[0] in run.shapes:
         return {run.nemesis[0]: run.nemesis[0]}
-    types = list(run.bite) or [name.partition(":")[0] for name in run.nemesis]
+    types = list(run.fault_effects) or [name.partition(":")[0] for name in run.nemesis]
     return {name: name for name in types} or NO_FAULTS
 
 
@@ -211,7 +211,7 @@ def _effects(label: str, runs: Iterable[Entry]) -> tuple[int, int]:
     counts = [
         n
         for run in runs
-        for name, n in (run.shapes or run.bite).items()
+        for name, n in (run.shapes or run.fault_effects).items()
         if is_variant_of(name, run.rows[label])
     ]
     return sum(n.effective for n in counts), sum(n.effective + n.ineffective for n in counts)

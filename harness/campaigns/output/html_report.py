@@ -63,7 +63,7 @@ class Row(msgspec.Struct):
         """How many of the planned faults of each type took effect, as in ``kill 3 of 4, pause 2 of 2``."""
         return ", ".join(
             f"{fault_type} {effects.effective} of {effects.injected + effects.unfired}"
-            for fault_type, effects in sorted(self.run.bite.items())
+            for fault_type, effects in sorted(self.run.fault_effects.items())
         )
 
     @property

@@ -220,7 +220,7 @@ def _format_seconds(seconds: float | None) -> str:
 def effects_text(total: Figures) -> str:
     """Format the share of each type's faults that had an effect: ``partition 96 % of 120, kill 100 % of 40``."""
     parts = []
-    for fault_type, effects in total.bite.items():
+    for fault_type, effects in total.fault_effects.items():
         fraction = total.effective_fraction(fault_type)
         if fraction is None:
             part = f"{fault_type}: none injected"

@@ -1,7 +1,7 @@
 """Defines the record of one run (``Entry``) and the totals over many (``Figures``).
 
-An entry is a line of ``runs.jsonl``, and an item of ``runs`` in ``campaign.json``. Field names are stored, so they
-cannot change.
+An entry is a line of ``runs.jsonl``, and an item of ``runs`` in ``campaign.json``. A field that is renamed must keep
+its stored key.
 """
 
 from __future__ import annotations
@@ -123,7 +123,7 @@ class Entry(msgspec.Struct, kw_only=True):
     """The clients invoked this many operations."""
     ok: int = 0
     """This many operations succeeded."""
-    bite: dict[str, FaultEffects] = {}
+    fault_effects: dict[str, FaultEffects] = msgspec.field(default_factory=dict, name="bite")
     """For each fault type, such as ``kill``, this counts the faults that did and did not take effect."""
     shapes: dict[str, FaultEffects] = {}
     """For each fault variant, such as ``kill:leader``, this counts the faults that did and did not take effect."""
@@ -249,7 +249,7 @@ class Figures(msgspec.Struct, kw_only=True):
     ok_fraction: float = 0.0
     max_recovery_s: float | None = None
     max_convergence_s: float | None = None
-    bite: dict[str, FaultEffects] = {}
+    fault_effects: dict[str, FaultEffects] = msgspec.field(default_factory=dict, name="bite")
     """For each fault type, this counts the faults that did and did not take effect."""
     elapsed_s: float = 0.0
     tally: RunTally | None = None
@@ -267,7 +267,7 @@ class Figures(msgspec.Struct, kw_only=True):
 
     def effective_fraction(self, fault_type: str) -> float | None:
         """Return the fraction of a type's faults that had an observable effect; None if none was injected."""
-        effects = self.bite.get(fault_type, FaultEffects())
+        effects = self.fault_effects.get(fault_type, FaultEffects())
         return effects.effective / effects.injected if effects.injected else None
 
 
@@ -292,9 +292,9 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
             total.max_recovery_s = max(total.max_recovery_s or 0.0, entry.max_recovery_s)
         if entry.max_convergence_s is not None:
             total.max_convergence_s = max(total.max_convergence_s or 0.0, entry.max_convergence_s)
-        for fault_type, effects in entry.bite.items():
+        for fault_type, effects in entry.fault_effects.items():
             effects_by_type.setdefault(fault_type, FaultEffects()).add(effects)
-    total.bite = dict(sorted(effects_by_type.items()))
+    total.fault_effects = dict(sorted(effects_by_type.items()))
     total.ok_fraction = round(total.ok / total.operations, 6) if total.operations else 0.0
     total.elapsed_s = round(total.elapsed_s, 3)
     return total

@@ -23,7 +23,7 @@ def entry(number: int = 0, **fields: Any) -> Entry:
         "verdict": "valid",
         "operations": 100,
         "ok": 90,
-        "bite": {"kill": FaultEffects(effective=3, ineffective=1)},
+        "fault_effects": {"kill": FaultEffects(effective=3, ineffective=1)},
         "max_recovery_s": 1.5,
         "elapsed_s": 0.25,
         "replay": f"splitbrain replay store/c/x/runs/{number}",

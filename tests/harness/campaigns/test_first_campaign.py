@@ -126,14 +126,14 @@ def test_the_page_warns_of_late_faults_as_the_console_does(call, monkeypatch):
 
 
 def test_any_campaign_has_a_table_of_systems_by_faults():
-    paused = {"nemesis": ["pause"], "bite": {"pause": FaultEffects(ineffective=1)}}
+    paused = {"nemesis": ["pause"], "fault_effects": {"pause": FaultEffects(ineffective=1)}}
     planted = {"bug": "b", "expect": "invalid", "cell": 2}
     table = default_table(
         [
             entry(0),
             entry(1, workload="bank", verdict="invalid"),
             entry(2, **paused),
-            entry(3, nemesis=[], bite={}),
+            entry(3, nemesis=[], fault_effects={}),
             entry(4, **planted, **paused),
             entry(5, **planted, verdict="invalid", caught=True, caught_by=["a:b"]),
         ]

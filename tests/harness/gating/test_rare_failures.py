@@ -398,7 +398,7 @@ def test_a_base_that_exits_without_an_anomaly_has_not_failed(is_checked, verdict
     ],
 )
 def test_a_run_without_a_verdict_counts_only_if_its_history_was_checked(lacking, effective, is_checked):
-    entry = SimpleNamespace(bite={"disk": FaultEffects(effective=effective)})
+    entry = SimpleNamespace(fault_effects={"disk": FaultEffects(effective=effective)})
     results = [Result("valid", "progress"), *(Result("unknown", name) for name in lacking)]
     assert real_runs._only_fell_short_of_plan(entry, results) == is_checked
 

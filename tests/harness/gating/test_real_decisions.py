@@ -386,7 +386,7 @@ def test_a_new_failure_ends_the_other_questions():
 
 @pytest.mark.parametrize("effective", [0, 1])
 def test_the_summary_names_skipped_runs_and_partitions_without_effect(effective):
-    entry = SimpleNamespace(bite={"partition": FaultEffects(effective=effective, ineffective=1)})
+    entry = SimpleNamespace(fault_effects={"partition": FaultEffects(effective=effective, ineffective=1)})
     deployments = Deployments(bench_of(lambda _: {"entry": entry}))
     deployments.run(inquiry())
     summary = deployments.answer([]).summary

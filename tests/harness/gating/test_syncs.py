@@ -150,7 +150,7 @@ def compare(tmp_path, monkeypatch):
             (node := tmp_path / str(number) / name / "nodes/n0").mkdir(parents=True)
             script = scripts.get(name, [""])[: number + 1][-1]
             (node / FILE).write_text("".join(json.dumps(line) + "\n" for line in lines(script)) + '{"ve')
-            entry = SimpleNamespace(bite={"step": FaultEffects(effective=1)})
+            entry = SimpleNamespace(fault_effects={"step": FaultEffects(effective=1)})
             ended.append(RealRun(spec, node.parents[1], entry=entry, **({} if name in scripts else aimed)))
             return ended[-1]
 

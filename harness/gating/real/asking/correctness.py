@@ -330,7 +330,7 @@ def _base_failure_finding(base: RealRun) -> Finding:
 
 
 def _had_effective_fault(entry: Entry) -> bool:
-    return any(faults.effective for faults in entry.bite.values())
+    return any(faults.effective for faults in entry.fault_effects.values())
 
 
 def _tried_types(entry: Entry) -> set[str]:
@@ -341,9 +341,9 @@ def _tried_types(entry: Entry) -> set[str]:
     only_lacks_effect = entry.undecided == "bite"
     if entry.verdict == "valid" or only_lacks_effect:
         planned_types = {_type_of(variant) for variant in entry.nemesis}
-        return planned_types.union(entry.bite)
+        return planned_types.union(entry.fault_effects)
     if entry.verdict == "invalid":
-        return {name for name, faults in entry.bite.items() if faults.effective}
+        return {name for name, faults in entry.fault_effects.items() if faults.effective}
     return set()
 
 

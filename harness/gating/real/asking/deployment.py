@@ -233,7 +233,7 @@ def _words(name: str, run: RealRun) -> str:
 def _describe(name: str, run: RealRun) -> str:
     """Describe an upgrade and its faults for the summary, which lists the workloads separately."""
     words = WORDS.get(name, WORDS[ROLLING])
-    partitions = run.entry.bite.get("partition") if run.entry else None
+    partitions = run.entry.fault_effects.get("partition") if run.entry else None
     if partitions and not partitions.effective:
         return f"{words} (its partitions had no effect)"
     kills = sum(fault.family == "kill" for fault in run.spec.faults)

@@ -262,8 +262,8 @@ def _is_rename(point: str) -> bool:
 
 def _effective_power_losses(run: RealRun) -> int:
     """Return how often a run has cut the power at a crash point."""
-    if run.entry and "step" in run.entry.bite:
-        return run.entry.bite["step"].effective
+    if run.entry and "step" in run.entry.fault_effects:
+        return run.entry.fault_effects["step"].effective
     return 0
 
 

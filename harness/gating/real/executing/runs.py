@@ -118,7 +118,7 @@ def _only_fell_short_of_plan(entry: Entry, results: Sequence[Result]) -> bool:
     requests.
     """
     unsatisfied_checkers = {result.checker for result in results if result.verdict != "valid"}
-    had_fault = any(faults.effective for faults in entry.bite.values())
+    had_fault = any(faults.effective for faults in entry.fault_effects.values())
     if not had_fault or not unsatisfied_checkers:
         return False
     return unsatisfied_checkers <= {FaultEffect.name, Stats.name}
