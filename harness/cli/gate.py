@@ -7,7 +7,6 @@ import secrets
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from importlib import import_module
 from pathlib import Path
 from traceback import extract_tb
 from typing import Annotated, Any
@@ -62,7 +61,7 @@ lazy from harness.planning.promises import with_fitting_workload
 lazy from harness.planning.spec import RunSpec
 lazy from harness.planning.versions import commit_of, git
 lazy from harness.storage.provenance import inputs_of
-lazy from nodes.systems import SYSTEMS
+lazy from nodes.systems import ALIASES, OWN, SYSTEMS
 lazy from splitbrain_io.errors import check_output
 
 PROTOCOL_MINUTES = 3.0
@@ -263,7 +262,8 @@ def gate(
 def _import_protocols() -> None:
     """Import the built-in protocols, which the change may have broken. Raises UsageError."""
     try:
-        import_module("nodes.systems")
+        for point in (*OWN.values(), *ALIASES.values()):
+            point.load()
     except Exception as error:
         message = f"gate: a protocol does not load: {type(error).__name__}: {error}"
         if not isinstance(error, SyntaxError):  # The message of a SyntaxError already has its location.
