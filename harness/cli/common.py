@@ -8,12 +8,12 @@ from typing import Annotated
 
 import typer
 
-from checkers.kernels import COMPILED
 from harness import compiled
-from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
 from harness.storage.opening import open_store
 from harness.storage.store import DEFAULT_STORE, default_root
 from splitbrain_io.console import console, detail, say, say_error, verbosity
+lazy from checkers.kernels import COMPILED
+lazy from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
 lazy from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
 
 __all__ = [

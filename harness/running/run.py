@@ -56,6 +56,7 @@ from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atom
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.schedule import Schedule
 from nemeses.types.disk import LOST
+from nodes.systems import OWN
 from splitbrain_loader import UserFileError
 lazy from harness.report import run_report
 
@@ -149,7 +150,7 @@ def describe(planned: Plan, folder: Path, *, asks_git: bool = True) -> None:
         **made_by(),
         **files,
         **(project_commit.entry(spec, has_user_files=bool(files)) if asks_git else {}),
-        **options_entry(derived_options(planned)),
+        **options_entry(derived_options(planned), is_built_in=spec.bin is None and spec.system in OWN),
         **system_identity(spec, planned.sut),
     }
     described = {**spec.stored(), "made_by": provenance}

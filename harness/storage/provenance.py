@@ -173,12 +173,12 @@ def recorded_roles(made_by: Mapping[str, Any]) -> Roles:
         return LED
 
 
-def options_entry(options: Mapping[str, Any]) -> dict[str, Any]:
+def options_entry(options: Mapping[str, Any], *, is_built_in: bool = False) -> dict[str, Any]:
     """Return the entry of ``made_by`` that lets ``check`` use these checker options without loading the system.
 
     A system may pass any object to its own checkers. Values that could not be read back are left out.
     """
-    known = declared()
+    known = {} if is_built_in else declared()  # which imports every checker
     return {
         CHECKER_OPTIONS: {
             name: value

@@ -54,7 +54,14 @@ def imported_by(*arguments, cwd):
 
 
 def test_a_test_parses_its_arguments_before_it_imports_a_run(tmp_path):
-    unwanted = ("numpy", "asyncio", "nodes.systems", "workloads.registry", "harness.planning.plan")
+    unwanted = (
+        "numpy",
+        "asyncio",
+        "checkers",
+        "nodes.systems",
+        "workloads.registry",
+        "harness.planning.plan",
+    )
     unwanted += tuple(name for name in SLOW if name != "yaml")
     assert [name for name in imported_by("test", "--help", cwd=tmp_path) if name.startswith(unwanted)] == []
 
@@ -66,5 +73,5 @@ def test_a_test_parses_its_arguments_before_it_imports_a_run(tmp_path):
 def test_a_test_imports_neither_the_board_nor_other_systems(flags, wanted, tmp_path):
     modules = imported_by("test", *flags.split(), cwd=tmp_path)
     assert wanted in modules
-    unwanted = ("fleet", "nodes.gossip", "nodes.bft", "harness.systems.redis")
+    unwanted = ("fleet", "nodes.gossip", "nodes.bft", "harness.systems.redis", "checkers.collections.kafka")
     assert [name for name in modules if name.startswith(unwanted)] == []
