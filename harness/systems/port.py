@@ -15,7 +15,6 @@ import msgspec
 from harness.errors import UsageError, one_line
 from nodes.description import Membership
 from nodes.promises import Group, Needs, Promises
-from splitbrain_io.client_errors import CANNOT_OPEN  # noqa: F401 (it was defined here)
 
 UNANSWERED = 0
 """The error code for a request that timed out, so that its outcome is unknown."""
