@@ -57,7 +57,7 @@ CASES = {
     ),
     "start-order": Case(
         start_order.FAMILY,
-        ["stop front store", "up --detach --no-deps front"],
+        ["stop front store", "up --detach --no-deps --no-recreate front"],
         ["start store"],
         "front",
         differs=("after/front/address",),  # whichever starts first gets the lower one
