@@ -22,7 +22,7 @@ lazy import fcntl
 
 from harness.errors import UsageError, one_line
 from harness.live.containers import engine
-from harness.live.containers.base import image_id
+from harness.live.containers.base import image_contents, image_id
 from harness.live.reaper import watched
 from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
@@ -225,6 +225,12 @@ def _remove_image(tree: Path) -> None:
 
 def _image_id(tree: Path) -> str:
     return id_of_image(_tag(tree))
+
+
+def are_same_images(one: str, other: str) -> bool:
+    """Return whether two images have the same layers and settings. Raises UsageError."""
+    with engine.reported(), closing(engine.Engine()) as host:
+        return image_contents(host.client, one) == image_contents(host.client, other)
 
 
 def id_of_image(name: str) -> str:

@@ -7,6 +7,7 @@ uses Debian's public image instead, with Python added.
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import docker
 import docker.errors
@@ -27,6 +28,20 @@ def image_id(client: docker.DockerClient, image: str) -> str:
         return str(client.images.get(image).id)
     except docker.errors.ImageNotFound:
         return ""
+
+
+def image_contents(client: docker.DockerClient, image: str) -> tuple[Any, ...]:
+    """Return what decides how an image runs: its layers and its settings. Empty if the engine lacks it.
+
+    Ids do not tell, because with the containerd image store even a fully cached build has a new one.
+    """
+    try:
+        found = client.api.inspect_image(image)
+    except docker.errors.ImageNotFound:
+        return ()
+    # The classic builder also records the image and the container of the last step.
+    settings = {key: value for key, value in found["Config"].items() if key not in ("Image", "Hostname")}
+    return found["RootFS"].get("Layers"), settings
 
 
 def base_id(client: docker.DockerClient, base: str) -> str:

@@ -23,6 +23,7 @@ from harness.gating.versions.builds import (
     Builder,
     Order,
     Sources,
+    are_same_images,
     files_below,
     id_of_image,
     link_variables,
@@ -85,9 +86,7 @@ class TwoVersions:
             name for name in changed_code if name not in python_edits and name not in compiled_lines
         ]
 
-        has_same_images = bool(old_build.image) and id_of_image(old_build.image) == id_of_image(
-            new_build.image
-        )
+        has_same_images = bool(old_build.image) and are_same_images(old_build.image, new_build.image)
         evidence = Evidence(
             root=self._change.root,
             files=self._files,
@@ -270,7 +269,7 @@ def with_ready_base(spec: RunSpec, base: str, choices: Choices) -> Subject:
         raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
     if image and not id_of_image(image):
         raise UsageError(f"gate: the image under test, {image}, is missing; build or pull it")
-    if image and id_of_image(image) == id_of_image(base):
+    if image and are_same_images(image, base):
         return Subject(spec, None, choices)
     return Subject(spec, base, choices)
 

@@ -13,7 +13,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.live.containers import debian
-from harness.live.containers.base import BASE, PUBLIC_BASE, resolve, with_python
+from harness.live.containers.base import BASE, PUBLIC_BASE, image_contents, resolve, with_python
 from tests.text import mentions
 
 RECIPE = Path(__file__).parents[4] / "compose" / "base-image.sh"
@@ -173,3 +173,17 @@ def test_the_recipe_finds_the_archive_beside_other_sources(program, tmp_path, na
     done = subprocess.run([RECIPE], env=variables, capture_output=True, text=True, check=False)
     sources = done.stdout.partition("root.tar\n")[2].splitlines()
     assert (done.returncode, sources) == ((0, [str(tmp_path / name)]) if text else (1, [])), done.stderr
+
+
+@pytest.mark.parametrize(
+    ("change", "is_same"),
+    [
+        ({"Id": "2", "Config": {"Cmd": ["serve"], "Image": "2"}}, True),
+        ({"RootFS": {"Layers": ["a", "c"]}}, False),
+        ({"Config": {"Cmd": ["serve", "--fast"], "Image": "1"}}, False),
+    ],
+)
+def test_images_are_compared_by_their_layers_and_settings(change, is_same):
+    old = {"Id": "1", "RootFS": {"Layers": ["a", "b"]}, "Config": {"Cmd": ["serve"], "Image": "1"}}
+    client = Mock(api=Mock(inspect_image={"old": old, "new": old | change}.get))
+    assert (image_contents(client, "old") == image_contents(client, "new")) == is_same
