@@ -123,7 +123,7 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     return lambda archive: zipfile.ZipFile(archive).open(members[0])
 
 
-def _is_from_console(file: BinaryIO, path: Path) -> bool:
+def _is_from_console(file: io.BufferedReader, path: Path) -> bool:
     """Return whether a text has colours, timestamps or no line feeds. Raises MalformedHistoryError if not UTF-8."""
     head = unmarked(file.peek())
     try:
