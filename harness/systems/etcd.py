@@ -13,7 +13,8 @@ from typing import Any
 
 import msgspec
 
-from harness.systems.http import Http, HttpError
+from harness.systems.http import HttpError
+from harness.systems.json_http import Http
 from harness.systems.port import (
     KEY_DOES_NOT_EXIST,
     NOT_SUPPORTED,

@@ -20,7 +20,8 @@ from typing import Any
 import msgspec
 
 from harness.systems.connections import Connections, Streams
-from harness.systems.http import Http, HttpError
+from harness.systems.http import HttpError
+from harness.systems.json_http import Http
 from harness.systems.port import (
     NOT_SUPPORTED,
     UNSERVED,

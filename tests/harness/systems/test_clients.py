@@ -12,7 +12,8 @@ import pytest
 from harness.eager import Eager
 from harness.systems import redis
 from harness.systems.etcd import execute
-from harness.systems.http import Http, HttpError
+from harness.systems.http import HttpError
+from harness.systems.json_http import Http
 from harness.systems.json_lines import LineClient
 from harness.systems.port import RefusedError, UnknownError
 from harness.systems.resp import Resp, RespError, encode
@@ -110,6 +111,14 @@ def test_replies_may_arrive_in_pieces_on_one_connection(reply: bytes, *, has_tas
 
     servers: list[asyncio.Server] = []
     asyncio.run(whole())
+
+
+@pytest.mark.parametrize(
+    "reply", [b"SSH-2.0\r\n\r\n", b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n"]
+)
+def test_a_reply_that_is_not_http_is_an_error(reply: bytes) -> None:
+    with pytest.raises(ValueError, match="invalid HTTP"):
+        against(reply, lambda port: Http(HOST, port).post("/", {}))
 
 
 def test_another_status_is_an_error_with_its_body() -> None:
