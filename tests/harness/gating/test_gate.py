@@ -139,7 +139,7 @@ def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
     called = project.gate("--minutes=30")
     assert called.code == 0, called
     cases = ET.fromstring(project.result("junit.xml")).findall(".//testcase[skipped]")
-    assert {case.get("name") for case in cases} >= {DEPLOYABLE, SLOWER, "the pass is not weak"}
+    assert {case.get("name") for case in cases} >= {DEPLOYABLE, SLOWER, "the pass is not weak"}  # data
     assert all(case.find("skipped").text for case in cases)
     assert "weak" in project.result("summary.md").splitlines()[0]
 
