@@ -31,6 +31,10 @@ def test_each_version_begins_with_a_summary_and_its_upgrade_steps():
         assert not sections or sections.startswith("Before you upgrade")
 
 
+def test_the_changelog_is_short():
+    assert len(pages.text("../CHANGELOG.md").split()) <= 2_500
+
+
 def test_the_readme_is_short():
     assert len(pages.text("../README.md").splitlines()) < 100
 
