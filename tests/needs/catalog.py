@@ -126,7 +126,7 @@ NEEDS = {
     "root": Need(privileged=True, missing=privileges.missing),
     # tools
     "apt": Need(("apt-get", "dpkg"), own_path=True, includes=("root",)),
-    "cc": Need(("cc",), ("gcc",), own_path=True),
+    "cc": Need(("cc", "objcopy"), ("gcc",), own_path=True),
     "chromium": Need(
         ("chromium|chromium-browser|google-chrome|google-chrome-stable|chrome",), ("chromium",), own_path=True
     ),

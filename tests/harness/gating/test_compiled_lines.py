@@ -38,7 +38,7 @@ int main(int count, char **words) {
 def gated(project, tmp_path_factory):
     """Return a function that changes these words, runs the program as the hunt would, and returns the decision."""
 
-    def decide(*words, flags="-g", required=False, limitations=(), script=""):
+    def decide(*words, flags="-g", required=False, limitations=(), script="", then="true"):
         Path("kv.c").write_text(SOURCE)
         git(project.root, "add", "kv.c")
         git(project.root, "commit", "-m", "program")
@@ -49,7 +49,9 @@ def gated(project, tmp_path_factory):
         if script:
             Path("tool.py").write_text(script)
         spec, runs = RunSpec(bin="./kv", env="process"), tmp_path_factory.mktemp("runs")
-        [subject] = scope_of("HEAD", [spec], f"cc -O2 {flags} -o kv kv.c", Choices(), [], str).subjects
+        [subject] = scope_of(
+            "HEAD", [spec], f"cc -O2 {flags} -o kv kv.c && {then}", Choices(), [], str
+        ).subjects
         program = Path(subject.spec.version, "kv")
         subject.evidence.by_nodes["new"].add(program)
         subject.watch.prepare(subject.spec, [program], runs / "lines")
@@ -94,6 +96,32 @@ def test_without_line_tables_the_row_is_not_measured_and_names_the_flag(gated):
     decision = gated("rare", flags="")
     assert (decision.word, decision.weaknesses, decision.sections[0].word) == ("passed", [], "not measured")
     assert mentions(reports.markdown(decision), "○ not measured", "-g")
+
+
+SEPARATE = "objcopy --only-keep-debug kv kv.debug && objcopy -S --add-gnu-debuglink=kv.debug kv"
+
+
+@pytest.mark.parametrize(
+    ("flags", "then"),
+    [
+        ("-g", "objcopy --compress-debug-sections=zstd kv"),
+        ("-g", SEPARATE),
+        ("-g -gdwarf64", "true"),
+        ("-g -ffile-prefix-map=$PWD=.", "true"),
+    ],
+    ids=["zstd", "separate", "dwarf64", "prefix"],
+)
+def test_other_forms_of_line_tables_are_read(gated, flags, then):
+    assert mentions(gated("rare", "usual", flags=flags, then=then).sections[0].answer.brief, "1 of 2")
+
+
+def test_a_debug_file_of_another_build_is_not_read(gated):
+    assert gated("rare", then=f"{SEPARATE} && echo >>kv.debug").sections[0].word == "not measured"
+
+
+def test_a_path_that_was_mapped_elsewhere_names_the_flag(gated):
+    decision = gated("rare", flags="-g -ffile-prefix-map=$PWD=/elsewhere")
+    assert mentions(reports.markdown(decision), "○ not measured", "-ffile-prefix-map")
 
 
 def test_a_warning_about_faults_neither_hides_that_nor_is_hidden(gated):

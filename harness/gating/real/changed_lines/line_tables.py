@@ -13,6 +13,7 @@ from typing import Any
 from elftools.elf.constants import SH_FLAGS
 from elftools.elf.elffile import ELFFile
 
+from harness.gating.real.changed_lines import debug_info
 from harness.live.processes.tracer import TRAP, Breakpoint
 from harness.sim.probes import Statement
 
@@ -57,14 +58,15 @@ def read(program: Path, names: Mapping[str, str], numbers: Mapping[Statement, in
     Raises TimeoutError at the monotonic time ``until``, and any error if the program is malformed.
     """
     with program.open("rb") as file:
-        elf = ELFFile(file)
+        elf = debug_info.Program(file)
         code = [one for one in elf.iter_sections() if one["sh_flags"] & SH_FLAGS.SHF_EXECINSTR]
         table = Table(program)
         table.loader = next((one.get_interp_name() for one in elf.iter_segments("PT_INTERP")), "")  # type: ignore[attr-defined]
         table.is_library = elf["e_type"] == "ET_DYN" and not table.loader
         offsets: dict[int, set[int]] = {}
         beginnings: dict[int, set[int]] = {}
-        for line_program, sources in _line_programs(elf, _with_go_versions(elf, names), until):
+        dwarf = debug_info.dwarf_of(elf, program)
+        for line_program, sources in _line_programs(dwarf, _with_go_versions(elf, names), until):
             table.sources.update(sources.values())
             for offset, row in _rows(line_program, code):
                 if row.file in sources:
@@ -111,17 +113,16 @@ def loader_breakpoints(loader: str) -> Iterator[Breakpoint]:
 
 
 def _line_programs(
-    elf: ELFFile, names: Mapping[str, str], until: float
+    dwarf: Any, names: Mapping[str, str], until: float
 ) -> Iterator[tuple[Any, dict[int, str]]]:
     """Yield the line programs that name wanted files, with the numbers of those. Decoding all would be slow."""
-    if not elf.has_dwarf_info(strict=True):
+    if dwarf is None:
         return
-    dwarf = elf.get_dwarf_info(relocate_dwarf_sections=False, follow_links=False)
     plain_names = {os.fsencode(Path(path).name) for path in names}
     for unit in dwarf.iter_CUs():
         if time.monotonic() > until:
             raise TimeoutError
-        if (program := dwarf.line_program_for_CU(unit)) is not None:
+        if (program := debug_info.line_program(dwarf, unit)) is not None:
             paths = _paths(unit, program, plain_names)
             if sources := {number: names[path] for number, path in paths if path in names}:
                 yield program, sources

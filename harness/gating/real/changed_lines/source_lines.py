@@ -17,7 +17,7 @@ class Language(NamedTuple):
     """how a build gets line tables; empty for a header, which may have no code of its own"""
 
 
-WITH_G = "compile with -g, and do not strip the program"
+WITH_G = "compile with -g, do not strip the program, and let -ffile-prefix-map map only the repository's root, to `.`"
 LANGUAGES = {
     ".go": Language("go", "build without -s and -w in -ldflags"),
     ".rs": Language(
