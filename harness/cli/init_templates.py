@@ -87,7 +87,7 @@ from splitbrain import Promises
 from splitbrain.adapters import HttpClient
 
 port = 8080
-programs = [sys.executable]  # clock faults apply to these
+programs = [sys.executable]  # a run checks that these exist
 __splitbrain__ = {"promises": Promises(followers_reject=True)}  # the backup rejects writes
 
 

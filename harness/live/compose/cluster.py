@@ -25,7 +25,7 @@ from harness.live.compose.stack import LOG, Stack
 from harness.live.containers.container import ContainerRunner, Watch
 from harness.live.containers.engine import HERE, TROUBLE
 from harness.live.errors import StartError
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.fake_clock import FakeClock
 from harness.live.leftovers import scratch
 from harness.live.links.client_proxies import Streams
 from harness.live.members.member import Member

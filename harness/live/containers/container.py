@@ -15,7 +15,7 @@ import docker.errors
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.live.containers.log_copy import LogCopy
 from harness.live.errors import StartError
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.fake_clock import FakeClock
 from harness.live.faults.resources import limit_own_memory, with_descendants
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.program import Program

@@ -6,7 +6,7 @@ import itertools
 from pathlib import Path
 
 from harness.live import guest_kernel
-from harness.live.faults.faketime import Ask, FakeClock, Reading
+from harness.live.faults.fake_clock import Ask, FakeClock, Reading
 from harness.live.faults.vdso_clock import VdsoClock
 from harness.planning.spec import RunSpec
 from nodes.clock import moment

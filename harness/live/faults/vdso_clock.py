@@ -14,7 +14,7 @@ from pathlib import Path, PurePath
 
 from harness.live.faults import clock_build
 from harness.live.faults.clock_build import SHIM, VDSO
-from harness.live.faults.faketime import PPM, Ask, FakeClock, Reading
+from harness.live.faults.fake_clock import PPM, Ask, FakeClock, Reading
 from nodes.clock import moment
 
 PORTS_MAX = 64

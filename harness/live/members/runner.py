@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from harness.errors import UsageError
 from harness.live.faults import disk
 from harness.live.faults.damager import Damager
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.fake_clock import FakeClock
 from harness.live.members.footprint import Footprint
 from harness.live.members.listener import Listener
 from harness.live.members.program import Program

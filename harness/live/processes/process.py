@@ -17,7 +17,7 @@ from pathlib import Path
 
 import nodes
 from harness.live.errors import StartError
-from harness.live.faults.faketime import FakeClock
+from harness.live.faults.fake_clock import FakeClock
 from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner

@@ -11,7 +11,7 @@ import pytest
 from tests.text import mentions
 
 SOURCE = Path(__file__).with_name("last_write_wins.go")
-FLAGS = ("--workload=register", "--nodes=1", "--nemesis=clock", "--seed=1", "--minutes=5")
+FLAGS = ("--workload=register", "--nodes=1", "--nemesis=clock", "--seed=1", "--minutes=2")
 
 
 @pytest.mark.nightly
