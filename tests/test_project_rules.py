@@ -59,7 +59,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "nodes/tcp/tls.py",
         "harness/campaigns/results/tested_code.py",
         "harness/live/containers/log_copy.py",
-        "harness/live/faults/mount.py",
+        "harness/live/faults/operations.py",
         "harness/systems/pysyncobj_node.py",
         "fleet/offline.py",
         "fleet/quorum.py",

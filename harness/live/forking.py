@@ -103,14 +103,10 @@ def _is_readable(descriptor: int, timeout_s: float | None) -> bool:
 class ForkServer:
     """The server for ``modules``. It starts with its first child, and runs until its last ``with`` block ends.
 
-    It imports from the directories in ``path``; by default, from those of this process. ``variables`` are added to
-    its environment for these imports.
+    It imports from the directories in ``path``; by default, from those of this process.
     """
 
-    def __init__(
-        self, *modules: str, path: Sequence[str] = (), variables: Mapping[str, str] | None = None
-    ) -> None:
-        self._variables = variables or {}
+    def __init__(self, *modules: str, path: Sequence[str] = ()) -> None:
         self._modules = modules
         self._path = path
         self._lock = Lock()
@@ -159,7 +155,7 @@ class ForkServer:
                     pass_fds=[there.fileno()],
                     stdin=subprocess.DEVNULL,
                     # numpy would start a thread for each core
-                    env={**os.environ, **self._variables, "PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"},
+                    env={**os.environ, "PYTHONPATH": path, "OPENBLAS_NUM_THREADS": "1"},
                 )
             self._running = process, here
         return self._running[1]

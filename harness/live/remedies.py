@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from importlib.util import find_spec
 
 from harness.live.faults import clock_build, lazyfs
 from harness.live.links import packets
@@ -40,11 +39,7 @@ def for_fuse() -> list[str]:
 
 
 def for_fuse_programs() -> list[str]:
-    steps = [] if find_spec("mfusepy") else ["install mfusepy"]
-    is_library_missing = not steps and lazyfs.missing_programs()
-    if is_library_missing or shutil.which("fusermount3") is None:
-        steps.append("install fuse3")
-    return steps
+    return ["install fuse3"] if lazyfs.missing_programs() else []
 
 
 def for_clocks() -> list[str]:

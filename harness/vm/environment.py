@@ -42,7 +42,7 @@ _IN_GUEST = {
     interfaces.ROOT_AND_TUN: _NETWORK_PROGRAMS,
     interfaces.SECCOMP: ALWAYS,
     interfaces.FUSE: Condition(
-        "mfusepy", lambda _: lazyfs.missing_programs(), remedies=lambda _: remedies.for_fuse_programs()
+        "fusermount3", lambda _: lazyfs.missing_programs(), remedies=lambda _: remedies.for_fuse_programs()
     ),
 }
 """a condition of local processes -> what remains of it in the guest, which has root and its own kernel"""

@@ -11,7 +11,8 @@ from threading import Event
 
 import msgspec
 
-from harness.live.faults.unsynced import PAGE, Disk
+from harness.live.faults.real_files import PAGE, pages_of
+from harness.live.faults.unsynced import Disk
 from nemeses.port import DiskTrouble
 from nemeses.types.disk import FULL, FULL_COW
 
@@ -105,6 +106,15 @@ class FaultyDisk:
         refuses = self.trouble.refuses
         if refuses == "read-only" or (self.is_full and needs_space):
             raise self._error(ERRNOS[refuses])
+
+    def allocate(self, fd: int, offset: int, length: int, *, keeps_size: bool) -> None:
+        """Reserve space, by the page. As in ext4, a call that fails still extends the file over the pages it has."""
+        start = offset // PAGE * PAGE
+        room = pages_of(start, self.room(fd, start)).stop * PAGE - offset
+        if self.is_full and 0 < room < length:
+            self._disk.allocate(fd, offset, room, keeps_size=keeps_size)
+        self.check_writable(needs_space=room < length)
+        self._disk.allocate(fd, offset, length, keeps_size=keeps_size)
 
     def write(self, fd: int, data: bytes, offset: int) -> int:
         """Write the data. The write that fills the disk is a short one, if it can be."""

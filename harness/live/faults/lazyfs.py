@@ -17,11 +17,8 @@ import re
 import shutil
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from functools import cache
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -41,9 +38,7 @@ KIND = "fuse.splitbrain"
 SOURCE = "splitbrain-"
 PATIENCE_S = 30.0
 NO_FUSERMOUNT = "fusermount3 is not on the PATH (Debian: fuse3)"
-LIBFUSE_3 = {"FUSE_LIBRARY_NAME": "fuse3"}
-"""Without this variable mfusepy prefers libfuse 2, which cannot mount a directory that has files."""
-SERVER = ForkServer("harness.live.faults.mount", path=[str(ROOT)], variables=LIBFUSE_3)
+SERVER = ForkServer("harness.live.faults.mount", path=[str(ROOT)])
 """It runs while any folder is mounted. A process that makes many runs keeps it running in between."""
 
 
@@ -55,21 +50,8 @@ def missing() -> str:
 
 
 def missing_programs() -> str:
-    """Return which program or package for FUSE is missing, or "" if none is."""
-    if shutil.which("fusermount3") is None:
-        return NO_FUSERMOUNT
-    if find_spec("mfusepy") is None:
-        return "the package mfusepy is not installed (pip install mfusepy)"
-    return _unloadable()
-
-
-@cache
-def _unloadable() -> str:
-    """Say why the installed mfusepy cannot be imported, for example because libfuse is missing; empty if it can."""
-    command = [sys.executable, "-c", "import mfusepy"]
-    tried = subprocess.run(command, env=os.environ | LIBFUSE_3, capture_output=True, text=True, check=False)
-    last = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
-    return f"the package mfusepy does not work here: {last}" if tried.returncode else ""
+    """Return which program for FUSE is missing, or "" if none is."""
+    return NO_FUSERMOUNT if shutil.which("fusermount3") is None else ""
 
 
 class Lossy:

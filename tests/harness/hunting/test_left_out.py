@@ -8,7 +8,6 @@ import pytest
 
 from harness.hunting.search_space.space import SearchSpace, never_generated, search_space, tried
 from harness.limitations import Effect, Kind, Limitation, having
-from harness.live import remedies
 from harness.live.faults import lazyfs
 from harness.planning.spec import RunSpec
 from tests.harness.systems.client_files import WHOLE
@@ -84,12 +83,10 @@ def test_nothing_is_missing_with_root_and_the_packages(hunt):
 
 @pytest.mark.needs("fuse")
 def test_a_missing_package_is_named(hunt, monkeypatch):
-    for module in (lazyfs, remedies):
-        monkeypatch.setattr(module, "find_spec", lambda _: None)
+    monkeypatch.setattr(lazyfs, "missing_programs", lambda: lazyfs.NO_FUSERMOUNT)
     found = weakness(hunt())
     assert "power-loss" in found.names
-    assert mentions(found.remedy, "install mfusepy")
-    assert not mentions(found.remedy, "fuse3")
+    assert mentions(found.remedy, "install fuse3")
 
 
 def test_a_machine_that_can_never_inject_a_fault_gets_a_note(hunt, monkeypatch):

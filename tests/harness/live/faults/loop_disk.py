@@ -6,42 +6,46 @@ unshare --mount python -m tests.harness.live.faults.loop_disk ext4|xfs EMPTY_DIR
 import errno
 import multiprocessing
 import os
-import stat
 import subprocess
 import sys
 from pathlib import Path
 
-import mfusepy
-
+from harness.live.faults import fuse
 from tests.harness.live.faults.disk_calls import CASES, DOOMED, PAGE, outcome, print_results
 
 SIZE = 300 << 20  # the least for XFS
+FOPEN_DIRECT_IO = 1
 FORMATS = {"ext4": ("-b", str(PAGE), "-m", "0"), "xfs": ()}
 forking = multiprocessing.get_context("fork")
 
 
-class Medium(mfusepy.Operations):
+class Medium:
     """One file. It rejects the doomed data while it is ``failing``, and ignores all writes while it is ``off``."""
-
-    use_ns = True
 
     def __init__(self, image):
         self._fd = os.open(image, os.O_RDWR)
-        self.ready, self.failing, self.off = (forking.Event() for _ in range(3))
+        self.failing, self.off = forking.Event(), forking.Event()
+        handlers = {
+            fuse.Opcode.GETATTR: self._getattr,
+            fuse.Opcode.OPEN: lambda _: fuse.OPEN_OUT.pack(0, FOPEN_DIRECT_IO),
+            fuse.Opcode.READ: self._read,
+            fuse.Opcode.WRITE: self._write,
+        }
+        forking.Process(target=fuse.Session(image, "medium").serve, args=(handlers,), daemon=True).start()
 
-    def init(self, _path):
-        self.ready.set()
+    def _getattr(self, _request):
+        return fuse.ATTR_OUT.pack(fuse.CACHE_S) + fuse.pack_attributes(os.fstat(self._fd), 1)
 
-    def getattr(self, _path, _fh=None):
-        return {"st_mode": stat.S_IFREG | 0o600, "st_nlink": 1, "st_size": SIZE}
-
-    def read(self, _path, size, offset, _fh):
+    def _read(self, request):
+        _, offset, size, _, _ = fuse.TRANSFER_IN.unpack(request.body)
         return os.pread(self._fd, size, offset)
 
-    def write(self, _path, data, offset, _fh):
+    def _write(self, request):
+        _, offset, size, _, _ = fuse.TRANSFER_IN.unpack_from(request.body)
+        data = request.body[fuse.TRANSFER_IN.size :]
         if self.failing.is_set() and DOOMED * 512 in data:
-            raise mfusepy.FuseOSError(errno.EIO)
-        return len(data) if self.off.is_set() else os.pwrite(self._fd, data, offset)
+            raise OSError(errno.EIO, "the medium fails")
+        return fuse.WRITE_OUT.pack(size if self.off.is_set() else os.pwrite(self._fd, data, offset))
 
 
 def run(*command):
@@ -49,7 +53,7 @@ def run(*command):
 
 
 def fill(path):
-    with path.open("wb") as file:
+    with path.open("ab") as file:
         for shift in range(16, -1, -1):
             while outcome(os.posix_fallocate, file.fileno(), path.stat().st_size, PAGE << shift) == "ok":
                 pass
@@ -62,9 +66,6 @@ def main(kind, top):
     os.truncate(image, SIZE)
     run(f"mkfs.{kind}", "-q", *FORMATS[kind], image)
     medium = Medium(image)
-    options = {"foreground": True, "nothreads": True, "direct_io": True}
-    forking.Process(target=mfusepy.FUSE, args=(medium, str(image)), kwargs=options, daemon=True).start()
-    assert medium.ready.wait(60)
 
     def cause(event):
         if event == "fail":

@@ -18,7 +18,8 @@ from harness.hunting.recipes.real.first_pass import fault_runs
 from harness.hunting.search_space.space import search_space
 from harness.live.faults.disk_errors import DiskCounts, FaultyDisk
 from harness.live.faults.lazyfs import Lossy
-from harness.live.faults.unsynced import PAGE, Disk
+from harness.live.faults.real_files import PAGE
+from harness.live.faults.unsynced import Disk
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import execute

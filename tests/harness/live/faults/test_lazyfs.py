@@ -330,14 +330,8 @@ def test_a_mounted_directory_holds_sockets_and_pipes(folder: Path, monkeypatch: 
 
 
 @pytest.mark.needs("fuse")
-def test_the_mount_uses_libfuse_3_and_leaves_the_variables_of_nodes_alone(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("FUSE_LIBRARY_NAME", "fuse")  # what mfusepy prefers where both versions are installed
-    lazyfs._unloadable.cache_clear()
-    assert not lazyfs.missing()
+def test_a_directory_that_has_files_can_be_mounted(folder: Path) -> None:
     asyncio.run(mount_with_a_file(folder))
-    assert os.environ["FUSE_LIBRARY_NAME"] == "fuse"
 
 
 async def mount_with_a_file(folder: Path) -> None:

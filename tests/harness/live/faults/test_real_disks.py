@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import secrets
 import subprocess
 import sys
 import threading
@@ -15,6 +16,7 @@ from harness.live.third_party.points import Points
 from nemeses.port import DiskTrouble
 from splitbrain_loader.names import ROOT
 from tests.harness.live.faults import disk_calls
+from tests.sample_size import sized
 
 TROUBLES = {"fail": "failed-sync", "fill": "full", "heal": ""}
 DELIBERATE = {
@@ -69,6 +71,15 @@ def test_the_model_agrees_with_a_real_file_system(tmp_path, kind):
     model = asyncio.run(on_model(tmp_path, disk_calls.CASES))
     differences = {name: (model[name], real[name]) for name in disk_calls.CASES if model[name] != real[name]}
     assert differences == DELIBERATE | DIFFERENCES[kind]
+
+
+@pytest.mark.external  # a container may have no loop device
+@pytest.mark.needs("loop")
+@pytest.mark.parametrize(("check", "count"), [("power-loss", sized(25, 3000)), ("full", sized(15, 1500))])
+def test_random_operations_agree_with_ext4(tmp_path, check, count):
+    seed = sized(0, secrets.randbits(32))
+    program = [sys.executable, "-m", f"{__package__}.against_ext4", check, tmp_path, str(count), str(seed)]
+    subprocess.run(["unshare", "--mount", *program], cwd=ROOT, check=True)
 
 
 @pytest.mark.nightly_except("True")

@@ -10,22 +10,23 @@ from harness.live.faults.lazyfs import Lossy
 from nemeses.port import DiskTrouble
 
 PROGRAM = """
-import os, sys
+import mmap, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR)
+view = mmap.mmap(fd, 0, prot=mmap.PROT_READ)
 for offset, length in [(8, 1), (8192, 4096), (20000, 16384), (65530, 100)]:
-    expected = bytearray(os.pread(fd, 1 << 17, 0))
+    expected = bytearray(view[:])
     try:
         written = os.pwrite(fd, b"x" * length, offset)
     except OSError:
         written = 0
     expected[offset : offset + written] = b"x" * written
-    print(written < length, os.pread(fd, 1 << 17, 0) == expected)
+    print(written < length, view[:] == expected[: len(view)], os.pread(fd, 1 << 17, 0) == expected)
 """
 
 
 @pytest.mark.needs("fuse")
 @pytest.mark.parametrize("refuses", ["full", "full-cow", "read-only"])
-def test_a_read_shows_only_the_bytes_that_were_accepted(tmp_path, refuses):
+def test_a_mapping_and_a_read_show_only_the_bytes_that_were_accepted(tmp_path, refuses):
     file = tmp_path / "data" / "file"
     file.parent.mkdir()
     with file.open("wb") as sparse:
@@ -40,4 +41,4 @@ def test_a_read_shows_only_the_bytes_that_were_accepted(tmp_path, refuses):
         finally:
             await disk.close()
 
-    assert asyncio.run(main()).splitlines() == ["True True"] * 4
+    assert asyncio.run(main()).splitlines() == ["True True True"] * 4

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import errno
+import fcntl
 import json
 import os
 import subprocess
@@ -17,24 +18,11 @@ import pytest
 
 from harness.live.faults.disk_events import FILE
 from harness.live.faults.lazyfs import Lossy
-from harness.live.faults.unsynced import Disk
 from harness.planning.random_streams import Streams
 from tests.harness.live.faults import removed_files
 from tests.harness.live.faults.unsynced_files import fresh, put
 
-HIDDEN = "/.fuse_hidden0000000200000001"
-NEED_A_PATH = {"fstat", "fstat after write", "fstat at the end", "fchmod", "futimens", "reopen"}
-"""libfuse answers these itself, with an error, once the file's directory is gone too"""
-WITHOUT_DIRECTORY = ("unlink_and_remove_directory", "unlink_and_replace_directory")
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
-WRITE_BACK_S = 30
-
-
-class Clock:
-    now = 0.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 def on_mount(place: Path, act: Callable[[Path], Any]) -> Any:
@@ -58,10 +46,6 @@ def observed(folder: Path) -> Any:
 def test_the_mount_shows_what_a_plain_directory_shows(tmp_path: Path) -> None:
     (tmp_path / "plain").mkdir()
     expected, found = observed(tmp_path / "plain"), on_mount(tmp_path, observed)
-    for removal in WITHOUT_DIRECTORY:
-        for use in NEED_A_PATH:
-            if found[removal][use] in ("ESTALE", "ENOENT"):
-                found[removal][use] = expected[removal][use]
     for removal, seen in expected.items():
         assert found[removal] == seen, removal
     assert not (tmp_path / "mount.log").read_text()
@@ -96,21 +80,14 @@ def files(place: Path) -> dict[str, bytes]:
     return {path.name: path.read_bytes() for path in (place / "data").iterdir()}
 
 
-def test_a_power_loss_leaves_the_old_target_or_the_new_one_whenever_the_journal_is_written(
-    tmp_path: Path,
-) -> None:
+def test_a_power_loss_leaves_the_old_target_or_the_new_one(tmp_path: Path) -> None:
     targets = set()
     for seed in range(20):
-        (place := tmp_path / str(seed)).joinpath("data").mkdir(parents=True)
-        clock = Clock()
-        disk = Disk(str(place / "data"), place / "limbo", WRITE_BACK_S, clock)
-        put(disk, "/target", b"old", sync=True)
-        put(disk, "/new", b"new", sync=True)
-        disk.open("/target", os.O_RDONLY)
-        disk.hide("/target", HIDDEN)
-        clock.now += seed % 2 * 2 * WRITE_BACK_S
-        disk.rename("/new", "/target", hidden=HIDDEN)
-        assert files(place) == {"target": b"new"}
+        (place := tmp_path / str(seed)).mkdir()
+        disk = fresh(place)
+        put(disk, "target", b"old", sync=True)
+        put(disk, "new", b"new", sync=True)
+        disk.rename("new", "target")
         disk.lose(Streams(seed).stream("unsynced"))
         assert files(place) in ({"target": b"new"}, {"target": b"old", "new": b"new"})
         assert not list((place / "limbo").iterdir())
@@ -118,23 +95,37 @@ def test_a_power_loss_leaves_the_old_target_or_the_new_one_whenever_the_journal_
     assert targets == {b"old", b"new"}
 
 
-def test_a_rename_that_fails_leaves_its_open_target(tmp_path: Path) -> None:
-    disk = fresh(tmp_path)
-    put(disk, "/target", b"old", sync=True)
-    disk.open("/target", os.O_RDONLY)
-    disk.hide("/target", HIDDEN)
-    with pytest.raises(FileNotFoundError):
-        disk.rename("/missing", "/target", hidden=HIDDEN)
-    assert files(tmp_path) == {"target": b"old"}
+@pytest.mark.needs("fuse")
+def test_the_names_of_a_file_share_its_size_and_its_locks(tmp_path: Path) -> None:
+    def act(folder: Path) -> None:
+        with (folder / "a").open("ab", buffering=0) as first:
+            (folder / "b").hardlink_to(folder / "a")
+            with (folder / "b").open("ab", buffering=0) as second:
+                for file, data in ((first, b"1"), (second, b"2"), (first, b"3")):
+                    file.write(data)
+                fcntl.flock(first, fcntl.LOCK_EX)
+                with pytest.raises(BlockingIOError):
+                    fcntl.flock(second, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            assert (folder / "a").samefile(folder / "b")
+            (folder / "a").unlink()
+            first.write(b"4")
+        assert ((folder / "b").read_bytes(), (folder / "b").stat().st_nlink) == (b"1234", 1)
+
+    on_mount(tmp_path, act)
 
 
-def test_the_last_close_frees_a_removed_file(tmp_path: Path) -> None:
-    disk = fresh(tmp_path)
-    put(disk, "/file", b"old", sync=True)
-    first, second = disk.open("/file", os.O_RDONLY), disk.open("/file", os.O_RDONLY)
-    disk.hide("/file", HIDDEN)
-    disk.sync(first)
-    disk.close(first)
-    assert Path(disk.at(HIDDEN)).read_bytes() == b"old"
-    disk.close(second)
-    assert not list((tmp_path / "limbo").iterdir())
+@pytest.mark.needs("fuse")
+def test_a_long_listing_has_each_entry_once_although_files_are_removed_meanwhile(tmp_path: Path) -> None:
+    names = sorted(f"{number:0200}" for number in range(400))
+
+    def act(folder: Path) -> list[str]:
+        for name in names:
+            (folder / name).touch()
+        listed = []
+        for entry in os.scandir(folder):
+            Path(entry).unlink()
+            assert entry.is_file()  # only the listing can still say so
+            listed.append(entry.name)
+        return sorted(listed)
+
+    assert on_mount(tmp_path, act) == names

@@ -12,19 +12,21 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from harness.live.faults.unsynced import BLOCK, FILES_MAX, PAGE, PATH_MAX, Disk, Lost, LostFile
+from harness.live.faults import journal
+from harness.live.faults.real_files import BLOCK, PAGE
+from harness.live.faults.unsynced import FILES_MAX, PATH_MAX, Disk, Lost, LostFile
 from harness.planning.random_streams import Streams
 from tests.harness.live.faults.unsynced_files import fresh, put
 from tests.sample_size import sized
 
-GONE, SURVIVES = 1, 0
+GONE, SURVIVES = 2, 0
 
 
 class Fates:
     """What a power loss spares. ``names``: whether the journal survives; ``torn``: whether parts of files do."""
 
     def __init__(self, names: int = GONE, torn: int = 0) -> None:
-        self.fates = {(0, 2): names, (0, 1): torn}
+        self.fates = {(0, 3): names, (0, 1): torn}
 
     def between(self, low: int, high: int) -> int:
         return self.fates[low, high]
@@ -83,6 +85,95 @@ def test_a_file_that_was_cut_short_is_whole_again(disk: Disk) -> None:
     disk.close(fd)
     assert disk.lose(Fates()).lost_bytes == 3 * PAGE
     assert contents(disk) == {"db": b"x" * 3 * PAGE}
+
+
+def outcomes(tmp_path: Path, act, count: int = 60) -> list[dict[str, bytes]]:
+    """Return the different contents that power losses leave after ``act`` has used a new disk."""
+    found = []
+    for seed in range(count):
+        (place := tmp_path / str(seed)).mkdir()
+        act(disk := fresh(place))
+        disk.lose(Streams(seed).stream("unsynced"))
+        if contents(disk) not in found:
+            found.append(contents(disk))
+    return found
+
+
+def test_a_rewritten_file_may_be_empty_once_the_journal_is_committed(tmp_path: Path) -> None:
+    def act(disk: Disk) -> None:
+        put(disk, "state", b"term=1", sync=True)
+        put(disk, "state", b"term=2", flags=os.O_TRUNC)
+        put(disk, "other", b"x", sync=True)
+
+    assert {left["state"] for left in outcomes(tmp_path, act)} == {b"", b"term=2"}
+
+
+def test_a_truncated_log_is_whole_or_has_nothing_of_its_old_contents(tmp_path: Path) -> None:
+    def act(disk: Disk) -> None:
+        put(disk, "wal", b"o" * 5000, sync=True)
+        put(disk, "wal", b"n" * 1000, flags=os.O_TRUNC)
+
+    logs = {left["wal"] for left in outcomes(tmp_path, act, 200)}
+    assert logs == {b"o" * 5000, b"", b"n" * BLOCK, b"n" * 1000}
+
+
+def test_a_lost_append_may_leave_zeros_up_to_the_end_of_its_first_page(tmp_path: Path) -> None:
+    def act(disk: Disk) -> None:
+        put(disk, "log", b"synced", sync=True)
+        put(disk, "log", b"n" * 2 * PAGE, at=6)
+
+    padded = [left["log"] for left in outcomes(tmp_path, act, 100) if b"\0" in left["log"]]
+    assert padded == [b"synced".ljust(PAGE, b"\0")]
+
+
+def test_small_appends_are_never_torn_within_a_block(tmp_path: Path) -> None:
+    def act(disk: Disk) -> None:
+        put(disk, "log", b"aa", sync=True)
+        put(disk, "log", b"bb", at=2)
+        put(disk, "log", b"cc", at=4)
+
+    logs = {left["log"] for left in outcomes(tmp_path, act, 300)}
+    assert logs == {b"aa", b"aabb", b"aabbcc", b"aa\0\0", b"aa\0\0\0\0", b"aabb\0\0"}
+
+
+def test_any_prefix_of_the_journal_may_survive(tmp_path: Path) -> None:
+    def act(disk: Disk) -> None:
+        put(disk, "old", b"", sync=True)
+        disk.unlink("old")
+        put(disk, "new", b"")
+
+    assert sorted(list(left) for left in outcomes(tmp_path, act)) == [[], ["new"], ["old"]]
+
+
+def test_a_full_journal_commits(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journal, "SAVED_BYTES_MAX", PAGE)
+    put(disk, "file", b"x" * 2 * PAGE, sync=True)
+    put(disk, "file", b"", flags=os.O_TRUNC)
+    put(disk, "next", b"")
+    disk.lose(Fates())
+    assert contents(disk) == {"file": b""}
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("mode", [0o444, 0o200, 0])
+def test_an_ordinary_user_can_lose_a_protected_file(tmp_path: Path, mode: int) -> None:
+    top = os.open(tmp_path, os.O_RDONLY)
+    tmp_path.chmod(0o777)
+    os.seteuid(65534)
+    try:
+        disk = fresh(Path(f"/proc/self/fd/{top}"))
+        disk.mkdir("objects", 0o755)
+        fd = disk.open("objects/segment", os.O_WRONLY | os.O_CREAT, mode)
+        disk.chmod("objects", 0o500)
+        disk.sync_folder("objects")
+        disk.write(fd, b"data", 0)
+        disk.close(fd)
+        assert disk.lose(Fates()).files == [LostFile("objects/segment", 4, 0)]
+    finally:
+        os.seteuid(0)
+        os.close(top)
+    modes = [(tmp_path / "data" / path).stat().st_mode & 0o777 for path in ("objects", "objects/segment")]
+    assert modes == [0o500, mode]
 
 
 def test_what_was_reserved_and_not_written_is_no_loss(disk: Disk) -> None:
@@ -163,7 +254,7 @@ def test_a_rename_is_durable_with_its_folder_and_undone_without(disk: Disk) -> N
     disk.lose(Fates())
     assert contents(disk) == {"current": b"old", "next": b"new"}
     disk.rename("next", "current")
-    disk.sync_folder("/")
+    disk.sync_folder("")
     disk.lose(Fates())
     assert contents(disk) == {"current": b"new"}
 
@@ -206,7 +297,7 @@ def test_fdatasync_of_an_overwrite_writes_no_names(disk: Disk) -> None:
 
 
 def test_a_torn_append_ends_at_a_block_and_a_torn_overwrite_changes_blocks(disk: Disk) -> None:
-    old, new = b"o" * 4 * BLOCK, b"n" * 20 * BLOCK
+    old, new = b"o" * PAGE, b"n" * 20 * BLOCK
     torn = 0
     for seed in range(40):
         put(disk, f"f{seed}", old, sync=True)
@@ -217,7 +308,7 @@ def test_a_torn_append_ends_at_a_block_and_a_torn_overwrite_changes_blocks(disk:
         assert len(left) % BLOCK == 0
         blocks = [left[at : at + BLOCK] for at in range(0, len(left), BLOCK)]
         assert all(b in (old[:BLOCK], new[:BLOCK]) for b in blocks)
-        assert all(b == new[:BLOCK] for b in blocks[4:])
+        assert all(b == new[:BLOCK] for b in blocks[PAGE // BLOCK :])
     assert 5 < torn < 35
 
 
@@ -276,16 +367,6 @@ class Oracle(RuleBasedStateMachine):
         assert inode is not None
         before = self.data[inode].ljust(at, b"\0")
         self.data[inode] = before[:at] + bytes([byte]) * size + before[at + size :]
-
-    @rule(path=NAMES, length=st.integers(0, 12000))
-    def truncate(self, path: str, length: int) -> None:
-        inode = self.tree.get(path)
-        if inode is None:
-            return
-        fd = self.disk.open(path, os.O_RDWR)
-        self.disk.truncate(fd, length)
-        self.disk.close(fd)
-        self.data[inode] = self.data[inode][:length].ljust(length, b"\0")
 
     @rule(path=NAMES)
     def sync(self, path: str) -> None:
