@@ -1,7 +1,5 @@
 """The changes of metadata that the disk model (unsynced.py) has not committed, in order, and how to undo them."""
 
-# ruff: noqa: PTH (system calls by their names)
-
 import errno
 import os
 import shutil

@@ -4,8 +4,6 @@ A node of FUSE is an ``O_PATH`` descriptor of the underlying file, so a file has
 has lost. The kernel checks permissions. A file's handle is its descriptor in the ``Disk``.
 """
 
-# ruff: noqa: PTH (system calls by their names)
-
 import errno
 import fcntl
 import os

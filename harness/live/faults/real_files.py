@@ -1,7 +1,5 @@
 """Helpers for the real files beneath the disk model (unsynced.py)."""
 
-# ruff: noqa: PTH (system calls by their names)
-
 import os
 import stat
 from collections.abc import Iterator
