@@ -48,7 +48,7 @@ def command(place):
     return ["env", *settings, {words}]
 
 
-programs = [{program}]  # clock faults apply to these
+programs = [{program}]  # a run checks that these exist
 __splitbrain__ = {{
     "groups": [
         Group("app", command=command, ports=[PORT]),
