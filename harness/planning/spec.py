@@ -192,15 +192,6 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         is_short = self.simulated and self.options.get("short")
         return int((self.recovery_s or INTERVAL_S) * SECOND) if is_short else 0
 
-    def stored(self) -> dict[str, Any]:
-        """Return the content of ``run.yaml``. It omits unset fields that releases before 0.6.0 would reject."""
-        fields = msgspec.to_builtins(self)
-        return {
-            name: value
-            for name, value in fields.items()
-            if value or name not in (*VERSION_FIELDS, "setup", "checks_from", "long_fault", "exact", "build")
-        }
-
     def clients(self) -> int:
         """Return the number of client threads."""
         text = str(self.concurrency)

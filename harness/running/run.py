@@ -153,7 +153,7 @@ def describe(planned: Plan, folder: Path, *, asks_git: bool = True) -> None:
         **options_entry(derived_options(planned), is_built_in=spec.bin is None and spec.system in OWN),
         **system_identity(spec, planned.sut),
     }
-    described = {**spec.stored(), "made_by": provenance}
+    described = {**msgspec.to_builtins(spec), "made_by": provenance}
     write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
     planned.schedule.dump(folder / "schedule.yaml")
 

@@ -360,7 +360,7 @@ def _store_failure(store: Store, run: Path, identity: Identity, now: str) -> Non
     repeats = _attempts(spec)
     found = now if old is None else old.known.found
     directory.mkdir(parents=True, exist_ok=True)
-    write_atomic(directory / RUN_FILE, msgspec.yaml.encode(spec.stored()))
+    write_atomic(directory / RUN_FILE, msgspec.yaml.encode(spec))
     shutil.copyfile(source / SCHEDULE_FILE, directory / SCHEDULE_FILE)
     write_atomic(directory / TEST_FILE, regression(spec, signature, repeats))
     write_atomic(

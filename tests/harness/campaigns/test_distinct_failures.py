@@ -318,7 +318,7 @@ def test_starvation_explains_an_outage_only_in_proportion_to_other_recoveries(
 def test_another_failure_that_shrinking_meets_becomes_known(tmp_path):
     original, candidate = stored(tmp_path / "run", LOST), stored(tmp_path / "try", LOST, outage("stuck"))
     for seed, directory in enumerate((original, candidate)):
-        (directory / "run.yaml").write_bytes(msgspec.yaml.encode(RunSpec(seed=seed).stored()))
+        (directory / "run.yaml").write_bytes(msgspec.yaml.encode(RunSpec(seed=seed)))
         (directory / "schedule.yaml").write_text("format: 1\nfaults: []\n")
     run, store = failed(LOST, folder="run"), Store(tmp_path / "store")
     SameFailure(original, run.failures[0]).confirmed([], candidate)
