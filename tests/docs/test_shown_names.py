@@ -117,7 +117,7 @@ def test_everything_that_the_manual_shows_exists():
         ("Run `splitbrain cluster upp` or `splitbrain cluster up --nodes 3`.", ["upp"]),
         ("    splitbrain hunt --first \\\n        --schedule x", ["--schedule"]),
         ("Add `--minutes 5`, `--splitbrain-seed` or `--minuets 5`.", ["--minuets"]),
-        ("from splitbrain import Promises, Promise as P", ["splitbrain.Promise"]),
+        ("from splitbrain import Promises, Promise as P", ["splitbrain.Promise"]),  # data
         ("from splitbrain.faults import (\n    Family,\n    Gone,\n)", ["splitbrain.faults.Gone"]),
         ("import harness.spec\nimport nodes.tcp", ["harness.spec"]),
         ("Call `splitbrain.run`, not `splitbrain.adapters.run`.", ["splitbrain.adapters.run"]),
