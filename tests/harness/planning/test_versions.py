@@ -75,13 +75,13 @@ def test_a_version_uses_its_own_modules(repository, directory, imports, module, 
     assert (repository / ".git/index").read_bytes() == index
 
 
-def test_a_stored_run_names_the_commit_and_omits_unset_versions(repository, tmp_path):
+def test_a_stored_run_names_the_commit(repository, tmp_path):
     (repository / "plain.py").write_text("from nodes.systems import RAFT as SYSTEM")
     first = commit(repository)
     Recording(make_plan(RunSpec(system="plain.py", version="HEAD")), tmp_path / "run")
     stored = yaml.safe_load((tmp_path / "run/run.yaml").read_text())
     assert stored["version"] == first
-    assert "upgrade_from" not in stored
+    assert stored["upgrade_from"] is None
 
 
 @pytest.mark.nightly_except("raft")
