@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [large-samples, no-compiler, old-mcp, old-pytest, demo-can-fail, day, hunts, upgrades, search, planted-bugs, controls]
+        step: [large-samples, no-compiler, demo-can-fail, day, hunts, upgrades, search, planted-bugs, controls]
     steps:
       - uses: actions/checkout@v5
         with:
