@@ -50,11 +50,11 @@ class _Attempts:
 
 
 def repeating(operations: Sequence[Operation]) -> list[Step]:
-    """Return the steps for a ``Workload`` without a probe. They repeat the run's requests, the last failures first."""
+    """Return the steps for a ``Workload`` without a probe. They repeat its requests, the last failures first."""
     chosen: list[Step] = []
     for f in sorted({done.f for done in operations}):
         own = [done for done in operations if done.f == f]
-        chosen += steps(partial(_repeated, sorted(reversed(own), key=_was_served)), own)
+        chosen += steps(partial(_repeated, sorted(own[::-1], key=_was_served)), own)
     return chosen
 
 

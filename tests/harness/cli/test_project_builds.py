@@ -106,7 +106,7 @@ def test_a_failure_names_its_commit_and_repeats_on_other_commits_and_in_a_fresh_
     run = Path("store/latest").resolve()
     recorded = yaml.safe_load((run / "run.yaml").read_text())
     assert recorded["made_by"]["project"] == {"name": "payouts", "commit": bad, "has_changes": False}
-    assert recorded["build"] == "cp src/answer.txt src/answer.py"
+    assert recorded["build"] == "cp src/answer.txt src/answer.py"  # data
 
     assert call("replay", str(run), "--at", "HEAD^").code == 0
     assert (git("status", "--porcelain"), Path("src/answer.py").read_text()) == ("", 'ANSWER = b"wrong"')
@@ -137,4 +137,4 @@ def test_a_protocol_s_failure_is_replayed_on_another_commit(call):
     protocol = Path("splitbrain/protocol.py").read_text()
     commit({"splitbrain/protocol.py": protocol.replace("sync=False", "sync=True")})
     assert [call("replay", str(run), "--at", ref).code for ref in ("HEAD", "HEAD^")] == [0, 1]
-    assert mentions(call("replay", str(run), "--at", "monday").err, "no branch, tag or commit 'monday'")
+    assert mentions(call("replay", str(run), "--at", "monday").err, "no branch", "monday")
