@@ -10,7 +10,6 @@ ROOT = Path(__file__).resolve().parents[1]
 LIMIT = 15
 
 OLDER = (
-    "checkers/formats/jepsen_log.py:read",
     "checkers/kernels/edn_ops.py:op",
     "checkers/kernels/edn_ops.py:extent",
     "checkers/kernels/effects.py:collect",
