@@ -25,7 +25,7 @@ from harness.planning.spec import RunSpec
 from harness.systems.compose.project import is_compose
 from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux
-from splitbrain_io.progress import say_progress
+lazy from splitbrain_io.progress import say_progress
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """This variable tells the build command how to tag an image."""
