@@ -10,7 +10,7 @@ python=$1 venv=$2
 # The part of requirements.lock that Splitbrain needs in order to run. If a name is missing, pip fails and names it.
 # Most of pip's time goes into reading the packages' index pages, which are about equally long in the two halves.
 first="annotated-doc annotated-types bcrypt certifi cffi charset-normalizer coverage cryptography detect-secrets \
-  docker idna inotify-simple invoke jinja2 markdown-it-py markupsafe mdurl mfusepy msgspec paramiko"
+  docker idna inotify-simple invoke jinja2 markdown-it-py markupsafe mdurl msgspec paramiko"
 second="h11 numpy psutil pycparser pydantic pydantic-core pyelftools pygments pynacl pyyaml requests rich setuptools \
   shellingham typer typing-extensions typing-inspection urllib3"
 

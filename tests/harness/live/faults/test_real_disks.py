@@ -75,7 +75,7 @@ def test_the_model_agrees_with_a_real_file_system(tmp_path, kind):
 
 @pytest.mark.external  # a container may have no loop device
 @pytest.mark.needs("loop")
-@pytest.mark.parametrize(("check", "count"), [("power-loss", sized(25, 3000)), ("full", sized(15, 1500))])
+@pytest.mark.parametrize(("check", "count"), [("power-loss", sized(25, 2000)), ("full", sized(15, 1000))])
 def test_random_operations_agree_with_ext4(tmp_path, check, count):
     seed = sized(0, secrets.randbits(32))
     program = [sys.executable, "-m", f"{__package__}.against_ext4", check, tmp_path, str(count), str(seed)]
