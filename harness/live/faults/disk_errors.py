@@ -108,11 +108,9 @@ class FaultyDisk:
             raise self._error(ERRNOS[refuses])
 
     def allocate(self, fd: int, offset: int, length: int, *, keeps_size: bool) -> None:
-        """Reserve space, by the page. As in ext4, a call that fails still extends the file over the pages it has."""
+        """Reserve space, by the page."""
         start = offset // PAGE * PAGE
         room = pages_of(start, self.room(fd, start)).stop * PAGE - offset
-        if self.is_full and 0 < room < length:
-            self._disk.allocate(fd, offset, room, keeps_size=keeps_size)
         self.check_writable(needs_space=room < length)
         self._disk.allocate(fd, offset, length, keeps_size=keeps_size)
 

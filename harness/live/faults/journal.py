@@ -101,12 +101,14 @@ class Journal:
     def record_new(self, path: str) -> None:
         """Record a name that has just been created."""
         self.record(Added(self._lasting(path)), os.lstat(path).st_ino)
+        self._touch_parents(path)
 
     def remove(self, path: str) -> None:
         """Remove a file or an empty directory."""
         path = self._lasting(path)
         inode = self._remove(path)
         self.record(Removed(path, inode), inode)
+        self._touch_parents(path)
 
     def rename(self, old: str, new: str) -> None:
         old, new = self._lasting(old), self._lasting(new)
@@ -114,6 +116,7 @@ class Journal:
         replaced = self._keep(new).st_ino if os.path.lexists(new) else None
         os.rename(old, new)
         self.record(Renamed(old, new, replaced), inode)
+        self._touch_parents(old, new)
         if replaced is not None:
             self.touched.add(replaced)
 
@@ -139,13 +142,15 @@ class Journal:
         while self._kept:
             self._free(self._kept.pop())
 
+    def _touch_parents(self, *paths: str) -> None:
+        self.touched.update(os.stat(os.path.dirname(path)).st_ino for path in paths)
+
     def _lasting(self, path: str) -> str:
-        """Return a path for the same name that stays valid until the commit. Its directory counts as changed."""
+        """Return a path for the same name that stays valid until the commit."""
         parent, name = os.path.split(path)
         inode = os.stat(parent).st_ino
         if inode not in self._directories:
             self._directories[inode] = os.open(parent, os.O_PATH)
-        self.touched.add(inode)
         return f"/proc/self/fd/{self._directories[inode]}/{name}"
 
     def _remove(self, path: str) -> int:

@@ -215,13 +215,19 @@ def check_power_loss(top, ext4, early, late, commit_at, written_back, loss_seed)
 
 
 def is_comparable_when_full(program, name, *arguments):
-    """Leave out what harness/live/README.md lists as different: stores, and appends within the last block."""
-    if name != "write":
+    """Leave out the deliberate differences: stores, and growth that begins in the file's last page.
+
+    ext4 accepts an append there. Its ``fallocate`` extends the file to the end of that page even if it then fails.
+    """
+    if name not in ("write", "allocate"):
         return name != "store"
-    slot, offset, length, _ = arguments
+    slot, offset, length, *_ = arguments
     size = os.fstat(program.fds[slot]).st_size
     offset = size if offset is None else offset
-    return offset + length <= size or offset >= -(-size // PAGE) * PAGE or not size % PAGE
+    page_end = -(-size // PAGE) * PAGE
+    return (
+        size == page_end or offset >= page_end or offset + length <= (size if name == "write" else page_end)
+    )
 
 
 def check_full(top, ext4, early, late):

@@ -145,6 +145,17 @@ def test_any_prefix_of_the_journal_may_survive(tmp_path: Path) -> None:
     assert sorted(list(left) for left in outcomes(tmp_path, act)) == [[], ["new"], ["old"]]
 
 
+def test_a_removal_that_fails_does_not_change_its_directory(disk: Disk) -> None:
+    disk.mkdir("d", 0o755)
+    put(disk, "d/a", b"", sync=True)
+    put(disk, "d/b", b"")
+    with pytest.raises(OSError, match="not empty"):
+        disk.rmdir("d")
+    disk.sync_folder("")
+    disk.lose(Fates())
+    assert list(contents(disk)) == ["d/a"]
+
+
 def test_a_full_journal_commits(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "SAVED_BYTES_MAX", PAGE)
     put(disk, "file", b"x" * 2 * PAGE, sync=True)
