@@ -165,7 +165,10 @@ class Wire:
         await self._transport.write(tls.handshake(b""))
         data = await self._read_handshake()
         if data.startswith(b"{"):
-            raise ConnectionError(f"{where} did not begin TLS; upgrade earlier releases to 0.9.0 first")
+            raise ConnectionError(
+                f"{where} did not begin TLS; upgrade a node of an earlier release to 0.9.0 first, start one of "
+                "0.9.0 with --encrypt --guarded, and a later one without --no-encrypt"
+            )
         while True:
             if output := tls.handshake(data):
                 await self._transport.write(output)

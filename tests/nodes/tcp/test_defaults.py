@@ -7,10 +7,11 @@ import os
 import stat
 import subprocess
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
+from fleet.wire import Blocking, Wire
 from nodes.__main__ import parse
 from nodes.tcp.frames import frame
 from nodes.tcp.seal import Dialler, derive
@@ -68,6 +69,17 @@ def test_the_log_and_the_trace_are_private(node):
         0o600,
         0o600,
     ]
+
+
+def test_the_example_client_names_the_flag_that_turned_tls_off(tmp_path):
+    node = start(tmp_path, "--no-encrypt")
+    try:
+        with closing(Wire(Blocking(), b"secret", None)) as wire:
+            opening = wire.open("c1", "127.0.0.1", node.ports["client"])
+            with pytest.raises(ConnectionError, match="without --no-encrypt"):
+                opening.send(None)
+    finally:
+        node.end()
 
 
 def test_an_earlier_directory_becomes_private_and_requires_tls(tmp_path):
