@@ -276,8 +276,6 @@ class Tendermint(Rules):
         self._note_height(src, m.height)
         self._note_version(src, m)
         self.transfers.confirm(src, m.echo, self._now.monotonic_ns)
-        if not m.version:
-            self.transfers.forget(src)
         if m.mark:
             self._out.append(Send(src, self._status(echo=m.mark)))
         self.deferred.pop(src, None)

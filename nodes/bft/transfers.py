@@ -173,11 +173,6 @@ class Transfers:
         ticks = 2 * took_ns // (self._tick_ns * (size // LARGE_BYTES))
         return min(ticks, SLOWDOWN_MAX)
 
-    def forget(self, peer: str) -> None:
-        """Expect no echo from a peer of an earlier release, and so keep no estimate that only an echo could lower."""
-        self._unconfirmed.pop(peer, None)
-        self._slowdowns.pop(peer, None)
-
     def must_wait(self, peer: str, message: Message) -> bool:
         """Return whether a response would be a needless copy, or would overfill the link."""
         unconfirmed = self._unconfirmed.get(peer)

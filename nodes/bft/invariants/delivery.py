@@ -102,10 +102,10 @@ class Delivery:
         link = self._links[peer]
         link.echo = m.mark or link.echo
         link.deferred.clear()
-        if m.echo >= link.mark or not m.version:  # earlier releases echo nothing
+        if m.echo >= link.mark:
             link.mark = 0
         if link.large:
-            link.large = {what: mark for what, mark in link.large.items() if m.version and mark > m.echo}
+            link.large = {what: mark for what, mark in link.large.items() if mark > m.echo}
 
     def receive_vote(self, peer: str) -> None:
         """A vote may show that the peer's status is outdated."""

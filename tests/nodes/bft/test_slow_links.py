@@ -115,12 +115,12 @@ def test_members_leave_a_round_together_although_their_timeouts_have_grown_diffe
 
 
 @pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 4)])
-def test_large_messages_are_repeated_less_often_for_a_peer_that_confirms_none(size, proposals, forwards):
+def test_large_messages_are_repeated_less_often_for_a_peer_that_keeps_asking(size, proposals, forwards):
     chain = Chain(lost=lambda *_: True)
     chain.ask("c", 1, write("v" * size), "n1")
     chain.said.clear()
     for _ in range(20):
-        chain.give("n1", Receive("n0", Status(1, 0, -1)))
+        chain.give("n1", Receive("n0", Status(1, 0, -1, version=1, echo=1000)))  # confirms every mark
         chain.pass_time("status", "n1")
     sent = [type(message) for _, dst, message in chain.said if dst == "n0"]
     assert (sent.count(Proposal), sent.count(Requests)) == (proposals, forwards)
@@ -198,16 +198,6 @@ def test_prevotes_with_different_valid_rounds_do_not_add_up():
     for name, valid_round in zip(NAMES, (-1, 0, 0, -1), strict=True):
         tally.add(Statement(name, PREVOTE, 1, 1, "value", valid_round))
     assert tally.most_for_a_value(1, PREVOTE) == 2
-
-
-def test_no_estimate_outlasts_the_status_of_a_peer_of_an_earlier_release():
-    chain = Chain()
-    transfers = chain.members["n0"].core.transfers
-    for peer in ("n1", "n2"):
-        transfers.estimate(peer, 70_000, 2000 * MS)
-    assert transfers.ticks(70_000, 0) > 1
-    chain.give("n0", Receive("n1", Status(1, 0, -1, version=0)))
-    assert transfers.ticks(70_000, 0) == 1
 
 
 def test_a_snapshot_is_offered_only_once_its_certificate_is_durable():
