@@ -81,8 +81,8 @@ class IndexedData(Data):
 class NotesReplica(Replica):
     data: IndexedData
 
-    def begin(self, origin: str, *, syncing: bool = False, young: bool = False) -> None:
-        super().begin(origin, syncing=syncing, young=young)
+    def begin(self, origin: str, *, syncing: bool = False) -> None:
+        super().begin(origin, syncing=syncing)
         self.data = IndexedData()
 
     def rows(self) -> list[Row]:

@@ -74,12 +74,12 @@ class Replica:
         self.news: Queue[Update] = Queue()
         self.begin(me)
 
-    def begin(self, origin: str, *, syncing: bool = False, young: bool = False) -> None:
+    def begin(self, origin: str, *, syncing: bool = False) -> None:
         """Reset to an empty replica with the writer id ``origin``.
 
-        ``syncing``, whose released name is ``young``: whether to await an initial sync.
+        ``syncing``: whether to await an initial sync.
         """
-        self._initial_sync = InitialSync(self._members, self._config, lasts=syncing or young)
+        self._initial_sync = InitialSync(self._members, self._config, lasts=syncing)
         self._lost = LostSuccessors(self._members, self._config)
         self.origin = origin
         self.log = self._new_log()
