@@ -203,6 +203,3 @@ def _wrong_pool(pool: Column, columns: list[Column]) -> str:
         if bool((pool.word[inside] >= inside).any()):
             return "a list contains itself"
     return ""
-
-
-__all__ = ["ENDING", "FORMAT", "load", "save"]

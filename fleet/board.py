@@ -24,7 +24,7 @@ import msgspec
 from msgspec.structs import asdict
 
 from fleet import planning, requests
-from fleet.changes import CHANGES_MAX, Changes
+from fleet.changes import Changes
 from fleet.claims import Claims
 from fleet.graph import Graph, rank
 from fleet.identities import Identities
@@ -37,8 +37,6 @@ from fleet.stuck import STOPPED, downstream, reason
 from nodes import kernel
 from nodes.kv import unwritable
 from nodes.machine import Body, Machine
-
-__all__ = ["CHANGES_MAX", "FORMAT", "Board"]
 
 FORMAT = 3
 """the latest format of the board's snapshots"""

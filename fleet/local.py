@@ -34,7 +34,7 @@ from fleet import home
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown, is_disk_failure
 from fleet.folder import FOLDER, FORMAT, OBSERVER
-from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
+from fleet.ports import LOOPBACK, Addresses, free_port, host_port, listens
 from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
 from nodes.daemon import POLL_S, Daemon, end, start, start_time
 from nodes.files import make_private, write_atomically
@@ -45,22 +45,6 @@ from nodes.wal_files import SECTOR
 if TYPE_CHECKING:
     from fleet.backup import Backup
     from fleet.offline import Stored
-
-__all__ = [
-    "BFT",
-    "HYBRID",
-    "LOOPBACK",
-    "PORT",
-    "STRATEGIES",
-    "Addresses",
-    "Local",
-    "Process",
-    "free_name",
-    "free_port",
-    "host_port",
-    "is_free",
-    "members",
-]
 
 PROCESS = "process.json"
 PENDING = "validator.json"

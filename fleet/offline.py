@@ -34,7 +34,8 @@ from nodes.raft.configurations import Configuration
 from nodes.raft.messages import Beginning, HardState
 from nodes.raft.snapshots import Outgoing
 from nodes.sessions import Sessions
-from nodes.wal import Wal, WalCorruptError
+from nodes.wal import Wal
+from nodes.wal_files import WalCorruptError
 
 CLOCK_SKEW_S = 60
 """how far this machine's clock may be behind the one that dated a backup"""

@@ -13,9 +13,10 @@ import msgspec
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import parse_address
-from fleet.local import HYBRID, Local
+from fleet.local import Local
 from fleet.overview import fetch_topology
 from fleet.ports import Addresses, host_port
+from fleet.process import HYBRID
 from nodes.tcp.roster import REQUEST, Entry, Roster
 from nodes.tcp.settings import address
 

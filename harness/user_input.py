@@ -12,10 +12,6 @@ from typing import Any
 import msgspec
 
 from harness.errors import UsageError, nearest, one_line
-from splitbrain_io.user_files import load_yaml, read_text
-
-__all__ = ["decode", "in_words", "load_yaml", "read_text"]
-
 
 # type names in msgspec's error messages -> the wording shown to users
 WORDS = {

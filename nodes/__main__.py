@@ -23,11 +23,11 @@ from typing import Any, NamedTuple, NoReturn
 import msgspec
 
 from nodes.channel import Channel
-from nodes.description import one
+from nodes.description import System, one
 from nodes.maelstrom import FAILED, MaelstromNode
 from nodes.sampling import Sampler
 from nodes.startup import Settings
-from nodes.systems import ALIASES, SYSTEMS, System
+from nodes.systems import ALIASES, SYSTEMS
 from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environment
 from splitbrain_io.errors import USAGE
 from splitbrain_io.platforms import is_linux

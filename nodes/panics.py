@@ -15,7 +15,7 @@ from pathlib import PurePath
 from types import FrameType
 from typing import Any
 
-from nodes.wal import WalCorruptError
+from nodes.wal_files import WalCorruptError
 
 KIND = "panic"
 EXCEPTION, CORRUPT_LOG, DISK, MEMORY = "exception", "corrupt-log", "disk", "memory"

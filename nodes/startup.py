@@ -16,7 +16,8 @@ from nodes.files import Files, RealFiles, make_private
 from nodes.host import Draws, Host
 from nodes.kernel import Core, Reply, Send, SigningCore, Trace
 from nodes.liar import Way
-from nodes.wal import Wal, WalCorruptError
+from nodes.wal import Wal
+from nodes.wal_files import WalCorruptError
 
 
 class Settings(msgspec.Struct, frozen=True):

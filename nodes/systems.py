@@ -13,7 +13,6 @@ from importlib.metadata import EntryPoint, entry_points
 import msgspec
 
 from nodes.description import System
-from nodes.raft.system import SYSTEM as RAFT
 
 GROUP = "splitbrain.systems"
 
@@ -90,5 +89,3 @@ SYSTEMS = ChainMap[str, System]({}, Installed(entry_points(group=GROUP)))  # typ
 """A system that is assigned to a name hides the installed one."""
 ALIASES = {"fleet.hybrid": HYBRID, "fleet.bft": FLEET_BFT}
 """names for ``python -m nodes`` that no plug-in takes over"""
-
-__all__ = ["ALIASES", "RAFT", "SYSTEMS", "System", "completed"]

@@ -48,8 +48,6 @@ from nodes.wal_files import (
     read_header,
 )
 
-__all__ = ["SECTOR", "Wal", "WalCorruptError", "WalNewerError"]
-
 SUMMARY = "summary"
 BEFORE = ".before"
 """the suffix of the previous log, which version 2 kept beside a compacted one"""

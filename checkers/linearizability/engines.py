@@ -17,25 +17,9 @@ import numpy as np
 
 from checkers.columns import Int8, Int64
 from checkers.linearizability.budget import Budget
-from checkers.linearizability.objects import CRASHED, NONE, Objects
+from checkers.linearizability.objects import Objects
 from checkers.models import Model, ModelError
 from checkers.result import Anomaly
-
-__all__ = [
-    "CRASHED",
-    "DECLINED",
-    "ENGINES",
-    "INVALID",
-    "NONE",
-    "UNKNOWN",
-    "VALID",
-    "Decisions",
-    "Engine",
-    "Objects",
-    "Witness",
-    "engine_named",
-    "undecided",
-]
 
 VALID: Final = 0
 INVALID: Final = 1

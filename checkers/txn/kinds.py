@@ -17,7 +17,6 @@ from checkers.txn.graph import (
     WW,
     WW_PROCESS,
     WW_RT,
-    WWS,
     mask,
 )
 from checkers.txn.isolation import VARIANTS
@@ -118,6 +117,3 @@ def short(edges: Sequence[Edge]) -> list[Edge]:
         out[0] = (out[-1][0], out[0][1], out[0][2])
         out.pop()
     return out
-
-
-__all__ = ["KINDS", "LEVELS", "WWS", "Edge", "Kind", "Level", "classify", "first_of", "rest_of", "short"]

@@ -21,8 +21,9 @@ from fleet import issuing
 from fleet.cli.hybrid import listening_address
 from fleet.folder import ANONYMOUS, OBSERVER, read_identity
 from fleet.keyfile import OPERATOR, Identity, operator_path
-from fleet.local import BFT, PENDING, Local, node_name
+from fleet.local import PENDING, Local, node_name
 from fleet.ports import LOOPBACK, PORT, Addresses
+from fleet.process import BFT
 from nodes.bft import keys
 from nodes.bft.ed25519 import new_key, public_key
 from nodes.files import write_atomically

@@ -25,8 +25,9 @@ from fleet.cli.status import as_text, show, similar, status, usage_errors
 from fleet.cli.up import up
 from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE, FOLDER, IDENTITY_VARIABLE, KEY_VARIABLE, find_project_dir
-from fleet.local import LOOPBACK, Local, free_name
+from fleet.local import Local, free_name
 from fleet.overview import fetch_overview
+from fleet.ports import LOOPBACK
 from fleet.presence import Presence
 from fleet.unattended import connect
 from fleet.worker import Worker

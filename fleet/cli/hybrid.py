@@ -9,9 +9,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from fleet.errors import UNREACHABLE, Refused, Unknown
-from fleet.local import HYBRID, Local
+from fleet.local import Local
 from fleet.overview import Topology
 from fleet.ports import free_port, host_port, is_free
+from fleet.process import HYBRID
 from nodes.tcp.settings import address
 from splitbrain_io.errors import UsageError
 

@@ -22,9 +22,10 @@ from fleet.cli.tasks import names
 from fleet.client import Fleet
 from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, find_project_dir
-from fleet.local import READY_TIMEOUT_S, STRATEGIES, Local, free_name, generation_of, members, node_name
+from fleet.local import READY_TIMEOUT_S, Local, free_name, generation_of, members, node_name
 from fleet.overview import Topology, fetch_overview, fetch_topology
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, is_local
+from fleet.process import STRATEGIES
 from nodes.daemon import end
 from nodes.files import in_memory
 from nodes.tcp.settings import address

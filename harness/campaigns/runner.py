@@ -79,18 +79,6 @@ from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
 from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
 
-__all__ = [
-    "BASELINE",
-    "JOURNAL_FILE",
-    "TREND_FILE",
-    "CampaignRunner",
-    "Header",
-    "Progress",
-    "read_journal",
-    "read_state",
-    "read_trend",
-]
-
 BASELINE = "baseline"
 """Baseline runs have this group, and are stored in a directory of this name."""
 RUNS_PER_SAVE_STEP = 50

@@ -19,7 +19,8 @@ from harness.errors import UsageError, nearest
 from harness.storage.store import slug
 from splitbrain_io.platforms import require_linux
 lazy from harness.live.containers import engine
-lazy from harness.live.containers.image import BASE, NAME, ensure
+lazy from harness.live.containers.base import BASE
+lazy from harness.live.containers.image import NAME, ensure
 lazy from harness.live.faults import lazyfs
 lazy from harness.live.hosts.environment import sweep_hosts
 lazy from harness.live.leftovers import sweep_files

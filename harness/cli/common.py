@@ -1,4 +1,4 @@
-"""What the commands share: options, the store, the console, and the printing of verdicts."""
+"""What the commands share: options, the store and the console."""
 
 from __future__ import annotations
 
@@ -13,24 +13,16 @@ from harness.storage.opening import open_store
 from harness.storage.store import DEFAULT_STORE, default_root
 from splitbrain_io.console import console, detail, say, say_error, verbosity
 lazy from checkers.kernels import COMPILED
-lazy from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
-lazy from splitbrain_io.progress import PROGRESS_INTERVAL_S, status_line
 
 __all__ = [
     "DEFAULT_STORE",
-    "PROGRESS_INTERVAL_S",
-    "STYLES",
     "StoreOption",
     "VerboseOption",
-    "checker_lines",
     "console",
     "detail",
     "open_store",
-    "result_lines",
     "say",
     "say_error",
-    "say_results",
-    "status_line",
 ]
 
 

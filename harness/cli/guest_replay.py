@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from harness.cli.common import say, status_line
+from harness.cli.common import say
 from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.spec import SECOND
 from harness.report import run_report
@@ -15,6 +15,7 @@ from harness.running.replay import Replayed, recorded_plan
 from harness.storage import guest_file
 from splitbrain_io.console import say_error
 from splitbrain_io.english import listing
+from splitbrain_io.progress import status_line
 lazy from harness.vm.branching import find_turning_point
 lazy from harness.vm.rewinding import run_at
 

@@ -14,6 +14,7 @@ import typer
 from harness.campaigns.criteria.pass_criteria import NO_PASS
 from harness.campaigns.failures.shrink_failures import Minimized, OnProgress
 from harness.campaigns.output.html_report import campaign_report
+from harness.checking.verdicts import STYLES
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
@@ -24,7 +25,6 @@ from harness.cli.campaign_output import (
 )
 from harness.cli.common import (
     DEFAULT_STORE,
-    STYLES,
     JobsOption,
     NoShrinkOption,
     StoreOption,

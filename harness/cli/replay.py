@@ -12,18 +12,9 @@ import typer
 
 from checkers.result import SEVERITY, Result, Verdict
 from harness.campaigns.runner import read_state
+from harness.checking.verdicts import STYLES, checker_lines
 from harness.cli import guest_replay
-from harness.cli.common import (
-    DEFAULT_STORE,
-    STYLES,
-    StoreOption,
-    VerboseOption,
-    checker_lines,
-    detail,
-    open_store,
-    say,
-    say_error,
-)
+from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, say_error
 from harness.cli.gate_versions import with_gate_versions
 from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report

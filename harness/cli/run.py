@@ -27,6 +27,7 @@ from harness.campaigns.output.markdown_summary import effects_text, relocated
 from harness.campaigns.results.journal_entry import Figures, by_workload
 from harness.campaigns.results.workload_totals import workload_lines
 from harness.campaigns.runner import CampaignRunner
+from harness.checking.verdicts import STYLES
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
     next_command,
@@ -37,7 +38,6 @@ from harness.cli.campaign_output import (
 )
 from harness.cli.common import (
     DEFAULT_STORE,
-    STYLES,
     JobsOption,
     JunitOption,
     NoShrinkOption,

@@ -14,9 +14,9 @@ import typer
 
 from harness.campaigns.executing.shrinking_pool import clusters_for
 from harness.campaigns.output.time_left import left_text
-from harness.campaigns.runner import read_journal
+from harness.campaigns.results.journal import read_journal
 from harness.cli import guest_replay
-from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, status_line
+from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say
 from harness.cli.gate_versions import with_gate_versions
 from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
@@ -39,6 +39,7 @@ from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import short_path
 from splitbrain_io.console import is_verbose
 from splitbrain_io.english import count
+from splitbrain_io.progress import status_line
 
 ROOM = Room(lines=10)
 REAL_MINUTES = 5.0

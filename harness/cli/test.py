@@ -41,9 +41,10 @@ lazy from harness.shrinking import experiments
 lazy from harness.shrinking.inspection import record_steps, steps_max
 lazy from harness.storage import node_data
 lazy from harness.systems.compose import jobs
-lazy from harness.user_input import in_words, read_text
+lazy from harness.user_input import in_words
 lazy from nemeses.schedule import parse_yaml
 lazy from splitbrain_io.progress import say_progress, status_line
+lazy from splitbrain_io.user_files import read_text
 
 
 def register(app: typer.Typer) -> None:

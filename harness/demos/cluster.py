@@ -21,7 +21,8 @@ from harness.campaigns.output.fault_table import fault_table
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
-from harness.cli.common import STYLES, console, open_store, say, say_error
+from harness.checking.verdicts import STYLES
+from harness.cli.common import console, open_store, say, say_error
 from harness.cli.replay import describe
 from harness.cli.run import check_plan
 from harness.cli.shrink import progress_reporter

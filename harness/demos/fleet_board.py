@@ -24,8 +24,9 @@ from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE
 from fleet.local import Local
 from fleet.overview import Overview, fetch_overview, poll_overviews
+from harness.checking.verdicts import STYLES
 from harness.cli import main as splitbrain
-from harness.cli.common import DEFAULT_STORE, STYLES, say
+from harness.cli.common import DEFAULT_STORE, say
 from harness.errors import INVALID, OK
 from nodes.daemon import Daemon, end, start
 

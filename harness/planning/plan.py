@@ -109,11 +109,6 @@ def _interfaces(fault: Fault) -> tuple[Interface, ...]:
     return (*family.interfaces(family.shape(fault.shape)), *crash_points.interfaces(fault))
 
 
-def check_spec(spec: RunSpec) -> None:
-    """Raise UsageError if the specification is invalid."""
-    checked(spec)
-
-
 def is_valid(spec: RunSpec) -> bool:
     """Return whether a run can be planned from the specification."""
     try:

@@ -12,7 +12,8 @@ import msgspec
 from harness.errors import UsageError, nearest, one_line
 from harness.planning.flags import FLAGS, HUNT_FLAGS
 from harness.planning.spec import VERSION_FIELDS, RunSpec, known
-from harness.user_input import decode, read_text
+from harness.user_input import decode
+from splitbrain_io.user_files import read_text
 
 Settings = dict[str, Any]
 """These are the values of flags, under the names of the fields or parameters that the flags set."""

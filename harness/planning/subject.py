@@ -19,8 +19,8 @@ from nemeses.crash_points import PointPort
 from nemeses.family import Family
 from nemeses.port import Damage, Interface
 from nemeses.types.disk import LOST_SNAPSHOTS
-from nodes.description import Membership, Roles
-from nodes.systems import SYSTEMS, System
+from nodes.description import Membership, Roles, System
+from nodes.systems import SYSTEMS
 from workloads.port import Workload
 
 MEMBERSHIP = "membership"

@@ -33,9 +33,9 @@ from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.embedded import Embedded
 from harness.systems.port import Adapter
 from harness.systems.user_file import adapter_of
-from nodes.description import Invariant, Roles
+from nodes.description import Invariant, Roles, System
 from nodes.system_file import loaded, system_in
-from nodes.systems import BROKEN, GROUP, SYSTEMS, System, load_plugin
+from nodes.systems import BROKEN, GROUP, SYSTEMS, load_plugin
 from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.plugins import entry_points
 from splitbrain_loader.references import resolve

@@ -26,8 +26,9 @@ from harness.storage import guest_file, node_data, provenance
 from harness.storage.earlier_runs import upgrade_results
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.storage.supplied_secrets import Redacted, read_redacted
-from harness.user_input import decode, load_yaml
+from harness.user_input import decode
 from nemeses.schedule import Schedule
+from splitbrain_io.user_files import load_yaml
 lazy from harness.planning.plan import Plan, make_plan
 lazy from harness.running import run as running
 

@@ -61,10 +61,9 @@ from nemeses.steps import Step
 from nemeses.types.step import Strike, Trap
 from nemeses.types.upgrade import UpgradePort
 from nodes import kernel
-from nodes.description import no_settings
+from nodes.description import System, no_settings
 from nodes.kernel import Core
 from nodes.promises import stand_ins
-from nodes.systems import System
 from workloads.port import CallTimeoutError
 
 DRAIN_NS = 2 * SECOND

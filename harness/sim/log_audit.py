@@ -17,8 +17,8 @@ from harness.planning.random_streams import Stream
 from harness.sim.disk import SimFiles
 from harness.sim.log_model import LogModel
 from nodes.kernel import Compaction
-from nodes.wal import Wal, WalCorruptError
-from nodes.wal_files import MORE_AT
+from nodes.wal import Wal
+from nodes.wal_files import MORE_AT, WalCorruptError
 
 WAL = "wal"
 REHEARSAL_PPM, REHEARSAL_RECORDS = 50_000, 200

@@ -25,7 +25,8 @@ from harness.sim.step_faults import tag_of
 from harness.sim.translation import classes, decoder, encode, translated
 from nemeses.types.upgrade import NEW, OLD
 from nodes.description import System
-from nodes.wal import Wal, WalCorruptError
+from nodes.wal import Wal
+from nodes.wal_files import WalCorruptError
 
 OTHER = {OLD: NEW, NEW: OLD}
 UNTYPED = list[Any] | dict[Any, Any]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from contextlib import contextmanager
 
-from harness.live.ports import free_ports
 from tests.nodes.tcp.processes import Node
+from tests.ports import free_ports
 
 KEY = "secret"
 

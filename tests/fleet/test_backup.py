@@ -16,8 +16,8 @@ from fleet.board import Board
 from fleet.cli.backup import _import_through_consensus
 from fleet.client import Refused
 from fleet.invariants import inconsistency
-from fleet.local import HYBRID, Process
 from fleet.notes import SYSTEM as GOSSIP
+from fleet.process import HYBRID, Process
 from fleet.system import SYSTEM as RAFT
 from nodes.kernel import OutdatedError
 from nodes.tcp.roster import Entry, Roster

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from fleet.board import CHANGES_MAX, FORMAT
+from fleet.board import FORMAT
+from fleet.changes import CHANGES_MAX
 from tests.fleet.desk import Desk, copied
 
 

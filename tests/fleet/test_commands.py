@@ -16,7 +16,8 @@ import pytest
 
 from fleet.client import Fleet
 from fleet.errors import Refused
-from fleet.local import Local, free_port
+from fleet.local import Local
+from fleet.ports import free_port
 from nodes.daemon import start_time
 from tests.command_line import Call, refused
 from tests.fleet.processes import COMMAND, ROOT, WAIT_S, until, worker

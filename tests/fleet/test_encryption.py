@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import pytest
 
 from fleet.client import AsyncFleet, Fleet, Refused
-from harness.live.ports import free_ports
 from nodes.tcp.frames import frame
 from nodes.tcp.node import ENCRYPTION
 from nodes.tcp.seal import Dialler, derive
@@ -21,6 +20,7 @@ from tests.fleet.processes import until
 from tests.fleet.relay import POSE, STRIP, WATCH, WRAP, Relay
 from tests.fleet.running import KEY
 from tests.nodes.tcp.processes import PATIENCE_S, Node
+from tests.ports import free_ports
 from tests.text import mentions
 
 NOTE = "confidential"

@@ -22,8 +22,9 @@ from fleet.client import Fleet, Refused, Unknown
 from fleet.folder import Cluster, locate, read_identity
 from fleet.identities import may_vote
 from fleet.invariants import inconsistency
-from fleet.local import LOOPBACK, Local
+from fleet.local import Local
 from fleet.overview import Topology, fetch_topology
+from fleet.ports import LOOPBACK
 from fleet.session import Session, Sessions
 from fleet.wire import Blocking
 from nodes.tcp import seal

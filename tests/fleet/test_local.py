@@ -11,7 +11,8 @@ import pytest
 from fleet import ports
 from fleet.cli.up import _create
 from fleet.errors import Refused
-from fleet.local import Local, free_name, free_port, members
+from fleet.local import Local, free_name, members
+from fleet.ports import free_port
 
 HERE = "127.0.0.1"
 

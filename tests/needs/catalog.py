@@ -48,7 +48,7 @@ def _docker() -> str:
     """Look for an engine, and build the base image on it if that is missing."""
     import docker.errors  # noqa: PLC0415 (slow)
 
-    from harness.live.containers.image import BASE  # noqa: PLC0415
+    from harness.live.containers.base import BASE  # noqa: PLC0415
 
     try:
         with closing(docker.from_env()) as client:

@@ -11,7 +11,7 @@ import errno
 from collections.abc import Iterator
 from itertools import product
 
-from nodes.wal import SECTOR
+from nodes.wal_files import SECTOR
 
 File = tuple[bytes, ...]
 """the contents of a file since its last sync: the durable one first, the current one last"""

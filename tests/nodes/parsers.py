@@ -33,8 +33,8 @@ from nodes.tcp.guarded import GuardedConnection
 from nodes.tcp.incoming import InboundLinks
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.seal import Acceptor, Dialler, RefusedError, derive
-from nodes.wal import SECTOR, Wal, WalCorruptError
-from nodes.wal_files import FOLLOWED, FRAME, crc32, header
+from nodes.wal import Wal
+from nodes.wal_files import FOLLOWED, FRAME, SECTOR, WalCorruptError, crc32, header
 from tests.nodes.crashing_disk import CrashingDisk, State
 
 T = TypeVar("T")

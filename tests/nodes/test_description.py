@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from nodes.description import System
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ import pytest
 from nodes.kernel import Now, Persist, Start, Stored, Timer
 from nodes.raft.messages import RaftRecord
 from nodes.raft.system import build_raft
-from nodes.wal import SECTOR, Wal
+from nodes.wal import Wal
+from nodes.wal_files import SECTOR
 from tests.nodes.memory_disk import Memory
 
 EARLIER = Path(__file__).parent / "earlier"

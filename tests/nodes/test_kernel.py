@@ -10,7 +10,7 @@ import pytest
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.sim.cluster import SimCluster
-from nodes.systems import System
+from nodes.description import System
 from tests.nodes.toys import Gossip, Liar, Nothing, Rumor, Sealer, Signed, SignedEcho
 
 SECOND = 1_000_000_000

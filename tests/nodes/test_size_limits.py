@@ -13,7 +13,6 @@ from contextlib import ExitStack, suppress
 import msgspec
 import pytest
 
-from harness.live.ports import free_ports
 from nodes.bft.messages import Command
 from nodes.bft.messages import size_of as command_size
 from nodes.raft.messages import Forward
@@ -24,6 +23,7 @@ from tests.harness.live import clusters
 from tests.nodes.nesting import nested
 from tests.nodes.stdio_node import Node as StdioNode
 from tests.nodes.tcp.processes import MSG_IDS, PATIENCE_S, STEADY, Node, Stranger, leader, patient
+from tests.ports import free_ports
 
 pytestmark = pytest.mark.nightly
 

@@ -10,8 +10,8 @@ from nodes import kernel
 from nodes.kernel import Reply, Request
 from nodes.kv import KeyValue
 from nodes.raft.invariants.store import Store
+from nodes.raft.system import SYSTEM as RAFT
 from nodes.request_limits import rejection
-from nodes.systems import RAFT
 from tests.sample_size import sized
 
 CORE = RAFT.build("n0", ("n0",), None, {})

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from nodes.files import DirectoryInUseError, RealFiles
 from nodes.kernel import Record
-from nodes.wal import SECTOR, Wal, WalCorruptError
-from nodes.wal_files import frame, header, marker
+from nodes.wal import Wal
+from nodes.wal_files import SECTOR, WalCorruptError, frame, header, marker
 from tests.nodes.memory_disk import Memory
 
 

@@ -11,7 +11,8 @@ from itertools import product
 import pytest
 
 from nodes.kernel import Record
-from nodes.wal import SECTOR, Wal
+from nodes.wal import Wal
+from nodes.wal_files import SECTOR
 from tests.nodes.crashing_disk import CrashingDisk, State, power_losses
 
 

@@ -23,10 +23,11 @@ from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.working_build import with_build
-from harness.user_input import decode, load_yaml
+from harness.user_input import decode
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
 from nodes.description import no_tuning
+from splitbrain_io.user_files import load_yaml
 
 Expect = Literal["valid", "invalid"]
 Keep = Literal["failing", "all"]

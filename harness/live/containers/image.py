@@ -13,8 +13,6 @@ from harness.live.leftovers import scratch
 from harness.live.remote.packages import PROBE, digest, vendor
 from harness.planning.spec import RunSpec
 
-__all__ = ["BASE", "DOCKERFILE", "NAME", "PACKAGES", "USER", "base_id", "base_of", "ensure", "image_id"]
-
 NAME = "splitbrain-node"
 USER = "10001:10001"
 PACKAGES = "/opt/splitbrain"

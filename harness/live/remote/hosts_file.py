@@ -17,7 +17,8 @@ from typing import Annotated, Any
 import msgspec
 
 from harness.errors import UsageError
-from harness.user_input import decode, load_yaml
+from harness.user_input import decode
+from splitbrain_io.user_files import load_yaml
 
 WHAT = "a hosts file (a list under the key `hosts`)"
 Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]

@@ -24,9 +24,9 @@ import fleet
 import harness
 import nemeses
 import nodes
+from nodes.description import System
 from nodes.liar import GROUP as LIES
 from nodes.systems import GROUP as SYSTEMS
-from nodes.systems import System
 
 PROBE = "import importlib.machinery as m, sys; print(*sys.version_info[:2], m.EXTENSION_SUFFIXES[0])"
 """a program that prints what ``vendor`` must know about a machine's Python"""

@@ -18,7 +18,8 @@ from harness.campaigns.dask import variables
 from harness.campaigns.executing.jobs import Batch, RemoteOrLocalPool, results
 from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.output.campaign_json import State
-from harness.campaigns.runner import read_journal, read_state
+from harness.campaigns.results.journal import read_journal
+from harness.campaigns.runner import read_state
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id

@@ -11,7 +11,8 @@ import pytest
 from checkers.result import Verdict
 from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.executing.run_queues import split_into_queues
-from harness.campaigns.runner import read_journal, read_state
+from harness.campaigns.results.journal import read_journal
+from harness.campaigns.runner import read_state
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call

@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.runner import read_journal, read_state
+from harness.campaigns.results.journal import read_journal
+from harness.campaigns.runner import read_state
 from tests.command_line import Call, refused
 from tests.sample_size import sized
 

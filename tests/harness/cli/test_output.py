@@ -13,8 +13,8 @@ import typer
 import harness.running.run
 import splitbrain
 from checkers.result import NOT_CHECKED, Anomaly, Result, merge
+from harness.checking.verdicts import result_lines
 from harness.cli.app import app_of
-from harness.cli.common import result_lines
 from harness.running.run import Outcome
 from tests.command_line import Call
 from tests.text import mentions

@@ -17,7 +17,7 @@ from xml.etree import ElementTree as ET
 import docker
 import pytest
 
-from harness.campaigns.runner import read_journal
+from harness.campaigns.results.journal import read_journal
 from harness.cli.result_files import ResultFiles
 from harness.gating.versions.change import Change
 from harness.hunting import orchestration

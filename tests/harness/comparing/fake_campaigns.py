@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
+from harness.campaigns.results.journal import Header
 from harness.campaigns.results.journal_entry import Entry
-from harness.campaigns.runner import Header
 from tests.harness.campaigns.entries import entry
 
 

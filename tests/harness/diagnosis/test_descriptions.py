@@ -15,7 +15,7 @@ from checkers.record import Record
 from checkers.requests import resolve
 from checkers.result import Anomaly, Result
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.cli.common import checker_lines
+from harness.checking.verdicts import checker_lines
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import run_headline
 from harness.diagnosis.findings import findings

@@ -12,7 +12,7 @@ from workloads import registry as workloads
 
 WITHOUT_CAS = """
 from msgspec.structs import replace
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 SYSTEM = replace(RAFT, name="plain", requests=frozenset({"read", "write"}), membership=None)
 """

@@ -21,7 +21,7 @@ from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from nodes.description import builder
 from nodes.gossip.core import Gossip
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 from nodes.unusual_settings import unusual
 
 

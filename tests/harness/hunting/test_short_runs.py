@@ -21,7 +21,8 @@ from harness.running.run import Recording, execute
 from nemeses.fault import Fault
 from nodes.description import no_settings, no_tuning
 from nodes.raft.core import Raft
-from nodes.systems import RAFT, SYSTEMS
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from tests.command_line import Call
 from tests.harness.plugins.variants import made
 from tests.sample_size import sized

@@ -19,7 +19,8 @@ from nemeses.fault import Fault
 from nodes import kernel
 from nodes.bft.ledger import Ledger
 from nodes.kv import KeyValue
-from nodes.systems import RAFT, SYSTEMS
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from tests.sample_size import sized
 
 BRIEF = RunSpec(nodes=1, seed=1, rate=40, time_limit=1, quiet=0.0, concurrency=2, nemesis=[])

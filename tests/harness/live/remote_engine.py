@@ -17,8 +17,8 @@ from pathlib import Path
 import docker
 import docker.errors
 
+from harness.live.containers.base import BASE
 from harness.live.containers.context import Certificates
-from harness.live.containers.image import BASE
 from tests.harness.live.ssh_hosts import run
 from tests.needs.machine import SYSTEM_PATH
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from harness.live.ports import free_ports
+from tests.ports import free_ports
 
 
 def sshd_command(home: Path) -> list[str]:

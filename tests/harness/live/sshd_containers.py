@@ -20,10 +20,10 @@ from typing import Any
 import docker.errors
 import yaml
 
+from harness.live.containers.base import BASE
 from harness.live.containers.engine import make_network
-from harness.live.containers.image import BASE
 from harness.live.leftovers import gone, owner
-from harness.live.ports import free_ports
+from tests.ports import free_ports
 
 LABEL = "splitbrain.test"
 HERE = "127.0.0.1"

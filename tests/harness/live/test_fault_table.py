@@ -18,7 +18,7 @@ from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.live.containers.base import BASE
 from harness.live.third_party.systemimage import ensure
-from harness.planning.plan import check_spec
+from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
 from harness.running.run import Outcome, execute
@@ -142,7 +142,7 @@ def test_a_supported_fault_takes_effect(cell: Cell, place: dict[str, Any], tmp_p
 )
 def test_an_unsupported_fault_is_rejected(cell: Cell, place: dict[str, Any]) -> None:
     with pytest.raises(UsageError, match=cell.row.family.name):
-        check_spec(cell.spec(**place))
+        checked(cell.spec(**place))
 
 
 @pytest.mark.parametrize(

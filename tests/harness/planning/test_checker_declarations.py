@@ -11,7 +11,7 @@ from harness.hunting.recipes.simulated.dense_runs import dense_run
 from harness.hunting.search_space.space import search_space
 from harness.hunting.search_space.workload_ranking import isolating, telling
 from harness.planning.checker_options import options_of
-from harness.planning.plan import check_spec, make_plan
+from harness.planning.plan import checked, make_plan
 from harness.planning.promises import with_assumptions, with_fresh_reads
 from harness.planning.spec import RunSpec
 from harness.planning.timeouts import agree_s, agreement_waits
@@ -111,7 +111,7 @@ def test_a_mistake_is_named(workload, declaration, named):
 
 def test_a_workloads_unknown_checker_is_rejected_before_the_run(workload):
     with pytest.raises(UsageError, match="bank"):
-        check_spec(RunSpec(workload=workload("checkers=['bnak']")))
+        checked(RunSpec(workload=workload("checkers=['bnak']")))
 
 
 REMARKING = """from splitbrain.checkers import *
@@ -130,6 +130,6 @@ def test_the_summary_of_a_stored_run_follows_its_topic(tmp_path, topic, label):
     execute(RunSpec(nodes=3, time_limit=0.5, quiet=0.3, rate=50, checkers=[str(file)]), run, report=False)
     file.unlink()
     lines = [line for line, _ in result_lines("valid", run_reader.read(run).results, run_headline(run))]
-    [checked] = [line for line in lines if "checked by" in line]
-    assert ("mine" in checked) == ("Guarantee: All is well." in lines) == (topic == "CORRECTNESS")
+    [checkers] = [line for line in lines if "checked by" in line]
+    assert ("mine" in checkers) == ("Guarantee: All is well." in lines) == (topic == "CORRECTNESS")
     assert [line.partition(":")[0] for line in lines if "few keys" in line] == [label]

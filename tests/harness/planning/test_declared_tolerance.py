@@ -13,7 +13,7 @@ from nemeses.fault import Fault
 from nemeses.port import Damage
 from nodes.description import System
 from nodes.kernel import Record
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 from nodes.wal import Wal
 
 

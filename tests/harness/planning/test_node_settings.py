@@ -12,7 +12,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from harness.shrinking.delta_debugging import _without_nodes
 from harness.sim.shadow import Shadow
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 OPTIONS = {"config": {"append_entries_max": 5}, "node_config": {"n1": {"append_entries_max": 1}}}
 

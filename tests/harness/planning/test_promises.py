@@ -14,7 +14,8 @@ from harness.planning.plan import make_plan
 from harness.planning.promises import check_workload, is_claimed, with_assumptions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
-from nodes.systems import RAFT, SYSTEMS
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from splitbrain import Promises
 from tests.harness.planning.user_files import client_file
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.hunting.search_space.space import search_space
-from harness.planning.plan import check_spec, looked_up, make_plan
+from harness.planning.plan import checked, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.support import ALWAYS, Condition, Support
 from nemeses import registry
@@ -53,14 +53,14 @@ def test_an_interface_on_demand_is_examined_only_for_a_run_that_uses_it() -> Non
 
 
 def test_a_users_fault_is_rejected_where_its_interface_is_missing(tmp_path: Path) -> None:
-    check_spec(RunSpec(nemesis=[written(tmp_path / "stops.py", FAULT.format("ProcessPort"))]))
+    checked(RunSpec(nemesis=[written(tmp_path / "stops.py", FAULT.format("ProcessPort"))]))
     with pytest.raises(UsageError, match=r"calls\.py.*ClientPort"):
-        check_spec(RunSpec(nemesis=[written(tmp_path / "calls.py", FAULT.format("ClientPort"))]))
+        checked(RunSpec(nemesis=[written(tmp_path / "calls.py", FAULT.format("ClientPort"))]))
 
 
 def test_an_unsupported_variant_names_the_supported_ones() -> None:
     with pytest.raises(UsageError, match=r"disk:full.*disk:bit-flip"):
-        check_spec(RunSpec(env="process", bin="/bin/cat", nemesis=["disk:full"]))
+        checked(RunSpec(env="process", bin="/bin/cat", nemesis=["disk:full"]))
 
 
 def test_an_adapter_that_excludes_kills_is_not_restarted(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.needs("git")
 PROTOCOL = """
 import importlib
 from msgspec.structs import replace
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 {imports}
 
 def late(n):
@@ -76,7 +76,7 @@ def test_a_version_uses_its_own_modules(repository, directory, imports, module, 
 
 
 def test_a_stored_run_names_the_commit(repository, tmp_path):
-    (repository / "plain.py").write_text("from nodes.systems import RAFT as SYSTEM")
+    (repository / "plain.py").write_text("from nodes.raft.system import SYSTEM")
     first = commit(repository)
     Recording(make_plan(RunSpec(system="plain.py", version="HEAD")), tmp_path / "run")
     stored = yaml.safe_load((tmp_path / "run/run.yaml").read_text())
@@ -119,7 +119,7 @@ def test_a_copy_of_a_built_in_protocol_gives_the_same_run(system, tmp_path_facto
 def test_an_unusable_version_gets_one_line(repository, old, version, words):
     (repository / ("other.py" if old is None else "broken.py")).write_text(old or "")
     commit(repository)
-    (repository / "broken.py").write_text("from nodes.systems import RAFT as SYSTEM")
+    (repository / "broken.py").write_text("from nodes.raft.system import SYSTEM")
     with pytest.raises(UsageError, match=f"^upgrade_from: .*{words}") as raised:
         make_plan(RunSpec(system="broken.py", upgrade_from=version))
     assert "\n" not in str(raised.value)
@@ -167,7 +167,7 @@ def test_a_lazy_import_finds_its_own_version_and_stays_lazy(repository, package,
     (home / "other.py").touch()
     (home / "mine.py").write_text(
         f"lazy from absent_module import anything\n{imports}\n"
-        "from msgspec.structs import replace\nfrom nodes.systems import RAFT\n"
+        "from msgspec.structs import replace\nfrom nodes.raft.system import SYSTEM as RAFT\n"
         f"SYSTEM = replace(RAFT, name='mine', may_fail=lambda n: {number})"
     )
     (home / "words.py").write_text("from .mine import SYSTEM\nNUMBER = 1")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from checkers.result import Result
-from harness.cli.common import say_results
+from harness.checking.verdicts import say_results
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from nodes.systems import SYSTEMS

@@ -16,7 +16,8 @@ from harness.campaigns.executing.time_and_memory_limits import SpentError, withi
 from harness.campaigns.output.display import CampaignProgress
 from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
-from nodes.systems import RAFT, SYSTEMS
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from tests.sample_size import sized
 
 CAMPAIGN = """

@@ -17,7 +17,9 @@ from harness.running.run import Outcome, execute
 from harness.storage.run_reader import read
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
-from nodes.systems import RAFT, SYSTEMS, System, completed
+from nodes.description import System
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS, completed
 from tests.harness.live.engines import held_engine
 from tests.harness.plugins.chair import SYSTEM as CHAIR
 from tests.harness.plugins.installed import as_processes, package

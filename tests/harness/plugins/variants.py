@@ -6,9 +6,10 @@ from typing import Any
 
 import msgspec
 
+from nodes.description import System
 from nodes.raft.core import Raft, RaftConfig
 from nodes.raft.messages import RaftMessage, RaftRecord
-from nodes.systems import RAFT, System
+from nodes.raft.system import SYSTEM as RAFT
 
 
 def made(core: type[Raft]) -> Any:

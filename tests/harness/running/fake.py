@@ -16,8 +16,9 @@ from checkers.history import NEMESIS, Op
 from checkers.operations import Operation, operations
 from checkers.result import Verdict
 from nodes import kernel
+from nodes.description import System
 from nodes.kernel import Message, Persist, Receive, Record, Reply, Request, Send, SetTimer, Start, Timer
-from nodes.systems import SYSTEMS, System
+from nodes.systems import SYSTEMS
 
 PRIMARY = "n0"
 LIE = -1

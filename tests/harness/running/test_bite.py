@@ -17,7 +17,7 @@ from harness.planning.spec import EnvName, RunSpec
 from harness.running.run import Outcome, execute
 from harness.sim.cluster import SimCluster
 from nemeses.registry import FAMILIES, SIMULATED
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 from tests.sample_size import sized
 
 

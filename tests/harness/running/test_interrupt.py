@@ -15,7 +15,8 @@ import pytest
 
 from checkers.history import read
 from checkers.operations import operations
-from harness.campaigns.runner import read_journal, read_state
+from harness.campaigns.results.journal import read_journal
+from harness.campaigns.runner import read_state
 from tests.command_line import Call
 
 ROOT = Path(__file__).parents[3]

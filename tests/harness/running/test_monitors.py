@@ -11,7 +11,7 @@ import pytest
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from nodes.raft.core import Raft
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 Data = dict[str, Any]
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.runner import read_journal
+from harness.campaigns.results.journal import read_journal
 from harness.running.replay import load_spec
 from tests.command_line import Call, refused
 from tests.text import mentions

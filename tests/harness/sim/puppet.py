@@ -8,8 +8,8 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.sim.cluster import SimCluster
 from nodes import kernel
+from nodes.description import System
 from nodes.kernel import Message, Persist, Record, Reply, Send, SetTimer, Trace
-from nodes.systems import System
 from workloads.port import CallTimeoutError
 
 MS = 1_000_000

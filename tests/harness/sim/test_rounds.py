@@ -245,7 +245,7 @@ def test_a_failure_shrinks_to_steps_that_are_all_needed(tmp_path):
 OPTIMIST = """
 from msgspec.structs import replace
 
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 SYSTEM = replace(RAFT, name="optimist", may_fail=lambda n: n - 2, membership=None)
 """

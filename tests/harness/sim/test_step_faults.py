@@ -13,7 +13,8 @@ from nemeses.fault import Fault
 from nemeses.types.step import Trap
 from nodes import kernel
 from nodes.raft.core import Raft
-from nodes.systems import RAFT, SYSTEMS
+from nodes.raft.system import SYSTEM as RAFT
+from nodes.systems import SYSTEMS
 from nodes.wal import Wal
 from tests.harness.plugins.variants import made
 from tests.harness.sim.puppet import MS, SECOND, Puppet, Stage

@@ -14,7 +14,7 @@ from harness.hunting.recipes.real import sweeps
 from harness.hunting.recipes.real.maintenance import MaintenanceTurns
 from harness.hunting.search_space import load
 from harness.hunting.search_space.space import search_space
-from harness.planning.plan import check_spec, make_plan
+from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.systems import maintenance
@@ -91,7 +91,7 @@ def test_maintenance_moves_no_other_fault(tmp_path: Path) -> None:
 @pytest.mark.parametrize("declared", ["[]", "'VACUUM'", "{'vacuum': 3}"])
 def test_an_empty_or_malformed_declaration_is_rejected(tmp_path: Path, declared: str) -> None:
     with pytest.raises(UsageError, match="maintenance"):
-        check_spec(spec_of(tmp_path, declared, nemesis=["maintenance"]))
+        checked(spec_of(tmp_path, declared, nemesis=["maintenance"]))
 
 
 def test_a_hunt_adds_maintenance_to_some_runs_of_each_kind(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.live.third_party import namespaces
-from harness.planning.plan import check_spec
+from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from tests.harness.live.played import fault, played
 from tests.harness.live.third_party.runs import bit, result
@@ -68,5 +68,5 @@ def test_stale_reads_of_zookeeper_are_caught(tmp_path: Path) -> None:
 def test_settings_that_cannot_be_are_refused(config: dict[str, Any], words: str) -> None:
     assert namespaces.able()
     with pytest.raises(UsageError) as raised:
-        check_spec(RunSpec(env="process", system="zookeeper", options={"config": config}))
+        checked(RunSpec(env="process", system="zookeeper", options={"config": config}))
     assert words in str(raised.value)

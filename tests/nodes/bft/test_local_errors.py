@@ -7,11 +7,11 @@ import signal
 import subprocess
 import sys
 
-from harness.live.ports import free_ports
 from harness.running.clients.caller import DEFINITE
 from nodes.bft.system import sign
 from tests.nodes.bft.chain import write
 from tests.nodes.tcp.processes import PATIENCE_S, Node
+from tests.ports import free_ports
 
 
 def test_a_node_that_is_not_initialised_promises_nothing(tmp_path):

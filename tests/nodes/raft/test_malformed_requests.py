@@ -8,7 +8,7 @@ import pytest
 from fleet.system import SYSTEM as BOARD
 from nodes.kernel import Request
 from nodes.raft.messages import RaftMessage, RaftRecord
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 from tests.nodes.raft.paper.members import Timed
 
 

@@ -24,10 +24,10 @@ import pytest
 from fleet.folder import Cluster
 from fleet.session import Session
 from fleet.wire import Blocking
-from harness.live.ports import free_ports
 from nodes.tcp.client_session import ClientSession
 from nodes.tcp.seal import Channel
 from nodes.tcp.tls import dialling_context
+from tests.ports import free_ports
 
 PATIENCE_S = 120
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("SPLITBRAIN_")}

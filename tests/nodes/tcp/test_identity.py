@@ -9,7 +9,6 @@ from contextlib import ExitStack
 import msgspec
 import pytest
 
-from harness.live.ports import free_ports
 from nodes.__main__ import parse
 from nodes.bft import keys
 from nodes.tcp.frames import frame
@@ -17,6 +16,7 @@ from nodes.tcp.identity import Exchange
 from nodes.tcp.seal import Acceptor, Challenge, Dialler, Proof, RefusedError, derive
 from tests.nodes.tcp.processes import PATIENCE_S, Node
 from tests.nodes.tcp.validators import NAMES, validator
+from tests.ports import free_ports
 
 KEY, NONCE = derive(b"secret"), bytes(16)
 

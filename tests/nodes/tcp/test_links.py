@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.live.ports import free_ports
 from nodes.tcp import incoming, outgoing
 from nodes.tcp.frames import FRAME_MAX
 from nodes.tcp.incoming import FORGED_MAX, InboundLinks
@@ -18,6 +17,7 @@ from nodes.tcp.listener import PEER, Listener
 from nodes.tcp.metrics import LinkCounters, Metrics
 from nodes.tcp.outgoing import Outgoing
 from nodes.tcp.seal import Acceptor, Dialler, derive
+from tests.ports import free_ports
 from tests.text import mentions
 
 KEY = derive(b"secret")

@@ -17,7 +17,6 @@ from urllib.error import HTTPError
 
 import pytest
 
-from harness.live.ports import free_ports
 from nodes.__main__ import parse
 from tests.nodes.tcp.processes import (
     ENVIRONMENT,
@@ -31,6 +30,7 @@ from tests.nodes.tcp.processes import (
     metric,
     patient,
 )
+from tests.ports import free_ports
 from tests.text import mentions
 
 

@@ -15,9 +15,9 @@ from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER, of_sys
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
+from harness.campaigns.results.journal import TREND_FILE
 from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.workload_totals import overall
-from harness.campaigns.runner import TREND_FILE
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
 from harness.gating.attribution import OLD_FAILURES

@@ -13,8 +13,9 @@ import pytest
 from harness.cli import main as command_line
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
+from harness.live.containers.base import BASE
 from harness.live.containers.engine import LABEL, sweep
-from harness.live.containers.image import BASE, DOCKERFILE
+from harness.live.containers.image import DOCKERFILE
 from harness.live.leftovers import owner
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import Client, run

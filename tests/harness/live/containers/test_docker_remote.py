@@ -21,8 +21,8 @@ import pytest
 
 from harness.cli import main as command_line
 from harness.live.cluster import LiveCluster
+from harness.live.containers.base import BASE
 from harness.live.containers.engine import LABEL
-from harness.live.containers.image import BASE
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import Client, run
 from tests.harness.live.containers.leftovers import HARNESS, ROOT, TRAP, left, things

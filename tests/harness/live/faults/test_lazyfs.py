@@ -20,7 +20,7 @@ from harness.live.errors import StartError
 from harness.live.faults import lazyfs
 from harness.live.faults.lazyfs import Lossy, mounts, settle, sweep
 from harness.live.leftovers import SCRATCH, sweep_files
-from harness.planning.plan import check_spec
+from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from tests.harness.live.third_party.runs import bit, result, run
 from tests.text import mentions
@@ -246,7 +246,7 @@ def test_it_is_refused_in_one_line_where_something_is_missing(monkeypatch: pytes
     spec = RunSpec(system="etcd", env="process", nemesis=["power-loss"], nodes=3)
     monkeypatch.setattr(lazyfs, "DEVICE", Path("/dev/nothing"))
     with pytest.raises(UsageError, match=r"\(cannot open /dev/nothing\)"):
-        check_spec(spec)
+        checked(spec)
 
 
 @pytest.mark.needs("fuse")

@@ -27,7 +27,7 @@ from harness.live.cluster import LiveCluster
 from harness.live.hosts.environment import hosts_of, no_filters, sweep_hosts
 from harness.live.hosts.host import Lease
 from harness.live.hosts.node import HostRunner
-from harness.planning.plan import check_spec, looked_up
+from harness.planning.plan import checked, looked_up
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from harness.running.verdict.environment_warnings import environment_warnings
@@ -207,7 +207,7 @@ def test_a_noexec_directory_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
     subprocess.run([*inside, "mount", "-t", "tmpfs", "-o", "noexec,size=100m", "tmpfs", mounted], check=True)
     try:
         with pytest.raises(UsageError, match=r"^host0: .*noexec.*`folder`"):
-            check_spec(spec_on(path, nodes=1))
+            checked(spec_on(path, nodes=1))
     finally:
         subprocess.run([*inside, "umount", mounted], check=True)
 
@@ -248,7 +248,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
         given["hosts"][0]["folder"] = str(small / "splitbrain")
         path.write_text(yaml.safe_dump(given))
         with pytest.raises(UsageError, match=r"^host0: \S+splitbrain .*1 MB free.*50 MB"):
-            check_spec(spec_on(path, nodes=1))
+            checked(spec_on(path, nodes=1))
     finally:
         subprocess.run([*inside, "umount", small], check=True)
 
@@ -265,12 +265,12 @@ def test_what_hosts_cannot_do_is_refused_before_the_run(
     hosts: Hosts, fields: dict[str, Any], line: str
 ) -> None:
     with pytest.raises(UsageError, match=line):
-        check_spec(spec_on(hosts.file, **fields))
+        checked(spec_on(hosts.file, **fields))
 
 
 def test_without_a_hosts_file_there_is_no_run() -> None:
     with pytest.raises(UsageError, match="pass --hosts FILE"):
-        check_spec(RunSpec(env="ssh"))
+        checked(RunSpec(env="ssh"))
 
 
 # --- nothing left behind --------------------------------------------------------------------------------------------

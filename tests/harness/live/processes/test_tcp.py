@@ -15,7 +15,7 @@ from harness.live.cluster import LiveCluster
 from harness.live.containers.node import METRICS, GatedSlot
 from harness.live.members.channel import TcpChannel
 from harness.live.processes.tcp import LocalPorts
-from harness.planning.plan import check_spec
+from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
@@ -185,7 +185,7 @@ def test_a_call_whose_connection_breaks_has_no_answer_and_the_next_one_has(tmp_p
 )
 def test_what_tcp_cannot_do_is_refused_before_the_run(fields: dict[str, Any], line: str) -> None:
     with pytest.raises(UsageError, match=line):
-        check_spec(RunSpec(transport="tcp", **fields))
+        checked(RunSpec(transport="tcp", **fields))
 
 
 def test_a_schedule_that_an_environment_cannot_play_is_refused_before_the_run(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ import docker
 import pytest
 
 from harness.errors import UsageError
-from harness.live.containers.image import BASE
+from harness.live.containers.base import BASE
 from harness.live.remote.container import ContainerRemote, namespaces
 from harness.live.remote.hosts_file import Host, read_hosts
 from harness.live.remote.local import LocalRemote, PipeStream

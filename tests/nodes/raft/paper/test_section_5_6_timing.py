@@ -8,7 +8,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.sim.cluster import SimCluster
 from nodes.raft.core import RaftConfig
-from nodes.systems import RAFT
+from nodes.raft.system import SYSTEM as RAFT
 
 SECOND = 1_000_000_000
 

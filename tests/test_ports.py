@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.live import ports
+from tests import ports
 
 
 def test_free_ports_are_distinct_and_no_connection_is_given_one() -> None:
