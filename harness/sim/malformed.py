@@ -60,7 +60,7 @@ async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> N
             asked = [node for node in cluster.members if node in subject.served]
             await cluster.ask_all(CLIENT, asked, body, msg_id, patience_ns, lambda _, reply: reply)
     await cluster.sleep_until(cluster.now() + patience_ns)
-    for node in cluster.nodes:
+    for node in subject.sut.exemptions.targets(cluster.nodes, "kill"):
         if cluster.up(node):
             await cluster.kill(node)
             await cluster.start(node)

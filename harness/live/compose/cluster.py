@@ -123,7 +123,7 @@ def compose_cluster(
     assert cluster.cables is not None
     networks.cables = cluster.cables
     cluster.containers = Replacements(stack, networks)
-    cluster.dependents = Dependents(stack, cluster)
+    cluster.dependents = Dependents(stack, cluster, subject.sut.exemptions.stand_ins)
     cluster.services = Observations(stack, operator.lost)
     return cluster
 

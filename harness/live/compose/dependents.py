@@ -1,7 +1,7 @@
 """Restarts the services whose ``depends_on`` has ``restart: true``, when their dependency is replaced.
 
 As in ``docker compose up``, they stop before the dependency does, and start once it meets their condition. Their own
-dependents keep running.
+dependents keep running, and so do stand-ins.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from harness.live.members.startup import until_serving
 class Dependents:
     """A replacement calls ``stop``, then ``release`` when the node's next start is to bring them back."""
 
-    def __init__(self, stack: Stack, cluster: LiveCluster) -> None:
+    def __init__(self, stack: Stack, cluster: LiveCluster, stand_ins: frozenset[str] = frozenset()) -> None:
+        self._stand_ins = stand_ins
         self._stack = stack
         self._cluster = cluster
         self._waiting: dict[str, set[str]] = {}
@@ -31,7 +32,7 @@ class Dependents:
         for other in self._cluster.nodes:
             needs = self._stack.project.services[replicas[other].service].get("depends_on", {})
             need = needs.get(replicas[node].service, {})
-            if need.get("restart"):
+            if need.get("restart") and other not in self._stand_ins:
                 found[other] = need.get("condition", "")
         return found
 

@@ -40,3 +40,16 @@ def test_direct_dependents_are_down_until_all_their_dependencies_are_back():
 
     asyncio.run(replace())
     assert down == {"killed"}
+
+
+def test_a_stand_in_is_not_restarted_with_its_dependency():
+    stack = Mock(replicas={name: Replica(name, name, name) for name in NEEDS})
+    stack.project.services = {name: {"depends_on": needs} for name, needs in NEEDS.items()}
+    cluster = Mock(nodes=list(NEEDS), stop=AsyncMock())
+
+    async def stop_api():
+        cluster.at_once = lambda acts: asyncio.gather(*(act() for act in acts))
+        await Dependents(stack, cluster, frozenset({"proxy"})).stop("api")
+
+    asyncio.run(stop_api())
+    cluster.stop.assert_awaited_once_with("killed")
