@@ -36,6 +36,7 @@ class Runner:
     def __init__(self, top: Path, workspace: Path, **variables: str) -> None:
         self.top, self.workspace = top, workspace
         self.artifacts: dict[str, Path] = {}
+        self.caches: dict[str, Path] = {}
         self.outputs: dict[str, str] = {}
         self.page = top / "page"
         self.log = top / "log"
@@ -103,7 +104,20 @@ class Runner:
                 self._set_up_python(step, values)
             elif step["uses"].startswith("actions/upload-artifact@"):
                 self._upload(*(_expanded(step["with"][key], values) for key in ("name", "path")))
+            elif step["uses"].startswith(("actions/cache/save@", "actions/cache/restore@")):
+                self._cache(step, values)
         return code
+
+    def _cache(self, step: Mapping[str, Any], values: Mapping[str, str]) -> None:
+        """Save a directory under a new key, or restore the latest one that has a prefix."""
+        given = {name: _expanded(text, values) for name, text in step["with"].items()}
+        directory = self.workspace / given["path"]
+        if "/restore@" in step["uses"]:
+            matching = [key for key in self.caches if key.startswith(given.get("restore-keys", given["key"]))]
+            if matching:
+                shutil.copytree(self.caches[matching[-1]], directory)
+        elif directory.is_dir() and given["key"] not in self.caches:
+            self.caches[given["key"]] = shutil.copytree(directory, self.top / "caches" / given["key"])
 
     def _holds(self, condition: str, values: Mapping[str, str]) -> bool:
         for clause in filter(None, condition.split(" && ")):

@@ -228,6 +228,33 @@ def test_the_artifact_and_the_summary_have_no_secret_and_no_name_that_github_rej
 
 
 @pytest.mark.nightly
+@pytest.mark.parametrize("inside", [".", "services/log"])
+def test_the_nightly_hunt_retries_what_an_earlier_night_found(origin, call, inside):
+    (origin / inside).mkdir(parents=True, exist_ok=True)
+    assert call("init", "--protocol", str(origin / inside)).code == 0
+    hunt = '{jobs = 1, nemesis = "power-loss", runs = 3, short-runs = 0, minutes = 0.2}'
+    commit(
+        origin, {f"{inside}/splitbrain.toml": f'system = "splitbrain/protocol.py"\nnodes = 2\nhunt = {hunt}'}
+    )
+    [file] = origin.glob(".github/workflows/splitbrain-hunt*")
+    workflow = yaml.safe_load(file.read_text())
+    steps = [
+        workflow.get("defaults", {}).get("run", {}) | step
+        for step in workflow["jobs"]["hunt"]["steps"]
+        if not step.get("run", "").startswith("pip ")
+    ]
+    job = Runner(origin.with_name("ci"), origin)
+    for night in ("1", "2"):
+        git(origin, "clean", "-qfdx")
+        job.artifacts.clear()
+        assert job.execute(steps, {"github.run_id": night}) == 1, job.printed
+        assert job.page.read_text()
+        assert list(job.artifacts["splitbrain-hunt"].rglob("test_shrunk.py"))
+    assert len(job.caches) == 2
+    assert "recurred, known since" in job.printed
+
+
+@pytest.mark.nightly
 def test_a_failure_in_ci_replays_on_a_laptop(origin, call, tmp_path, monkeypatch):
     """The change breaks every write only together with what has reached main since it was opened."""
     with chdir(origin):
