@@ -127,7 +127,8 @@ RULES = {
         Effect.WEAK, "The base lacks the system, fails without faults, or cannot be run apart."
     ),
     Kind.CHECKS_CHANGED: Rule(
-        Effect.WEAK, "The change edits a real system's test, or the base's checks do not fit it."
+        Effect.WEAK,
+        "The change edits a real system's test or the settings, or the base's checks do not fit it.",
     ),
     Kind.OLD_FAILURES: Rule(Effect.WEAK, "Failures of the base may hide new ones."),
     Kind.RUN_MISSING: Rule(Effect.WEAK, "A planned run had no verdict, or sent no requests."),

@@ -18,3 +18,11 @@ def require_linux(what: str) -> None:
     """Raise UsageError on another operating system."""
     if not is_linux():
         raise UsageError(f"{what} needs Linux; use a Linux container, a virtual machine or WSL")
+
+
+def sudo_caller() -> tuple[int, int] | None:
+    """Return the user and the group that have called ``sudo``."""
+    user, group = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
+    if user.isdecimal() and group.isdecimal() and hasattr(os, "fwalk") and os.geteuid() == 0:
+        return int(user), int(group)
+    return None

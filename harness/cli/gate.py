@@ -53,6 +53,7 @@ lazy from harness.gating.results.minimum_work import PROTOCOL_RUNS, MinimumWork
 lazy from harness.gating.scope import GateScope, scope_of
 lazy from harness.gating.versions.dask_versions import Remote
 lazy from harness.gating.versions.saving import saving_versions
+lazy from harness.gating.versions.settings import base_was_strict
 lazy from harness.hunting.orchestration import listed_names
 lazy from harness.planning import versions
 lazy from harness.planning.fields import resolve_base
@@ -214,6 +215,7 @@ def gate(
         repeat_arguments.append(Argument("--require-tested"))
     if strict:
         repeat_arguments.append(Argument("--strict"))
+    strict = strict or (bool(scope.commit) and base_was_strict(scope.change))
     decision = _initial_decision(base, scope, outputs, repeat_arguments, is_strict=strict)
     run_store = open_store(store)
     base_name = scope.commit or slug(Path(base).name)

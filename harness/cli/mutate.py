@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import AllRunsOption, JobsOption, say
+from harness.cli.project_flags import in_project
 from harness.errors import VERDICT_CODES, UsageError
 lazy from harness.gating.simulated.mutation import survey
 lazy from harness.gating.simulated.mutation.advice import advice
@@ -22,11 +23,11 @@ lazy from harness.planning.promises import with_fitting_workload
 
 
 def register(app: typer.Typer) -> None:
-    app.command("mutate")(mutate)
+    app.command("mutate")(in_project("mutate", mutate))
 
 
 def mutate(
-    system: Annotated[str, typer.Option(help="A protocol's file or name.", metavar="NAME")],
+    system: Annotated[str | None, typer.Option(help="A protocol's file or name.", metavar="NAME")] = None,
     sample: Annotated[
         int, typer.Option(min=1, help="How many mutants to choose at random.", metavar="N")
     ] = 100,
@@ -54,14 +55,16 @@ def mutate(
             min=0, max=1 << 62, help="Seed of the sample and the runs (default: random).", metavar="N"
         ),
     ] = None,
-    option: AllRunsOption = None,
+    options: AllRunsOption = None,
     jobs: JobsOption = None,
 ) -> int:
     """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
+    if system is None:
+        raise UsageError("mutate: expected a protocol, as in --system protocol.py")
     if not math.isfinite(cpu_seconds):
         raise UsageError(f"mutate: --cpu-seconds: expected a finite number, got {cpu_seconds}")
-    options = parse_pairs(option or [], "mutate: --option")
-    spec, sut = resolve_base({"system": system, "options": options, "name": Path(system).stem}, "mutate")
+    parsed = parse_pairs(options or [], "mutate: --option")
+    spec, sut = resolve_base({"system": system, "options": parsed, "name": Path(system).stem}, "mutate")
     if not sut.can_simulate:
         raise UsageError(
             f"mutate: --system: {system} is no protocol that can be simulated (docs/your-protocol.md)"

@@ -55,7 +55,7 @@ def in_project(name: str, command: Callable[..., int]) -> Callable[..., int]:
         return min(codes, key=WORST_FIRST.index)
 
     context = Parameter("context", Parameter.POSITIONAL_OR_KEYWORD, annotation=typer.Context)
-    own_signature = signature(command)
+    own_signature = signature(command, eval_str=True)
     extended.__signature__ = own_signature.replace(  # type: ignore[attr-defined]
         parameters=[context, *own_signature.parameters.values()]
     )

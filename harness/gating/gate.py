@@ -45,7 +45,7 @@ from harness.gating.simulated.failures import base_checks, correctness
 from harness.gating.simulated.mutation import selection
 from harness.gating.simulated.mutation.advice import has_invariants
 from harness.gating.simulated.upgrades import deployment
-from harness.gating.versions import acceptance, changed_code_in_base
+from harness.gating.versions import acceptance, changed_code_in_base, settings
 from harness.gating.versions.change import HOST, Change, is_splitbrain_file
 from harness.gating.versions.dask_versions import Remote
 from harness.gating.versions.edits import Edit
@@ -194,6 +194,8 @@ class ChangeGate:
             self._ask_whether_exercised(protocols, is_runtime_tested=is_runtime_tested)
         elif self.base:
             self._list_edited_checkers()
+        if self.base and (edited := settings.edit_of(self.change)):
+            self._add(Section("", CHECKED, edited))
         for subject in subjects:
             self._ask_on_real_clusters(subject)
         agree_on_budget(self._sections)

@@ -7,6 +7,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from harness.errors import UsageError
 from harness.gating.gate import AffectedProtocol, affected_protocols
 from harness.gating.real.versions.system_and_budget import Choices, Subject
@@ -17,6 +19,7 @@ from harness.gating.versions.changed_files import ChangedFiles
 from harness.live.processes.versions import is_built_in
 from harness.planning import versions
 from harness.planning.spec import RunSpec
+from harness.planning.working_build import with_build
 from splitbrain_io.platforms import is_linux
 
 
@@ -75,7 +78,7 @@ def scope_of(
         if prebuilt is None:
             raise
         if build is not None:
-            raise UsageError(f"gate: --build needs a commit as the base, but {base} is none") from None
+            real = [_built_in_working_tree(spec, build) for spec in real]
         subjects = [with_ready_base(spec, prebuilt, choices) for spec in real]
         change_without_base_files = Change(root, tree=Path(os.devnull))
         return GateScope(change_without_base_files, subjects=subjects)
@@ -97,6 +100,12 @@ def scope_of(
         scope.subjects.append(two_versions.runtime(runtime_spec, choices))
     scope.builds = two_versions.all_builds
     return scope
+
+
+def _built_in_working_tree(spec: RunSpec, command: str) -> RunSpec:
+    """Build the version that is compared with a base which is ready. Raises UsageError."""
+    fields = with_build({"build": command, "system": spec.system, "options": spec.options})
+    return replace(spec, build=command, options=fields["options"])
 
 
 def _change_since(commit: str, root: Path, protocols: Sequence[RunSpec]) -> Change:

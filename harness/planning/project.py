@@ -15,6 +15,7 @@ from harness.planning.project_file import SYSTEM_FIELDS, ProjectFile, Settings, 
 from harness.planning.project_root import PROJECT_FILE, find_root, user_directory
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import listing
+from splitbrain_loader.references import split
 
 REPLACES = {
     "system": ("bin", "args"),
@@ -50,17 +51,20 @@ class Project(msgspec.Struct, frozen=True):
         """Return the ``stated`` settings, and the project's for the others. Paths are relative to the root.
 
         The table of a ``command`` takes precedence over the keys above it, and a system's over the top level. A run
-        that is stated exactly, with its system, gets nothing. Raises UsageError if it is open which system is meant.
+        that is stated exactly, with its system, gets only that system's build. Raises UsageError if it is open which
+        system is meant.
         """
         own = {
             name: self._from_root(value) if name in NAMING_FILES else value for name, value in stated.items()
         }
         has_system = not own.keys().isdisjoint(SYSTEM_FIELDS)
-        if not self.tests(stated) or (has_system and own.get("exact")):
+        if not self.tests(stated):
             return own
-        if own.get("system") in self.file.systems:
-            del own["system"]
         table = self._table_of(stated)
+        system = stated.get("system", "")
+        is_named = system in self.file.systems and self.file.systems[system].shared.get("system") != system
+        if is_named:
+            del own["system"]
         if table is None and not has_system:
             names = listing(list(self.file.systems))
             raise UsageError(
@@ -70,6 +74,8 @@ class Project(msgspec.Struct, frozen=True):
         for layer in (self.file.top, table or Table()):
             settings = _overridden(settings, layer.shared)
             settings = _overridden(settings, layer.by_command.get(command, {}))
+        if has_system and own.get("exact") and not is_named:
+            settings = {"build": settings["build"]} if table and "build" in settings else {}
         return _overridden(settings, own)
 
     def fields(self, stated: Mapping[str, Any], command: str = "") -> Settings:
@@ -78,18 +84,25 @@ class Project(msgspec.Struct, frozen=True):
         return {name: completed[name] for name in completed if name in stated or hasattr(RunSpec, name)}
 
     def _table_of(self, stated: Mapping[str, Any]) -> Table | None:
-        """Return the table of the system that is stated by its name or its file, or else of the only system."""
+        """Return the table of the system that is stated by its name or its file, or else of the only system.
+
+        A file that several systems share states none of them.
+        """
         if stated.get("system") in self.file.systems:
             return self.file.systems[stated["system"]]
         tables = list(self.file.systems.values()) or [self.file.top]
         for field in SYSTEM_FIELDS:
             if field in stated:
-                path = os.path.normpath(self.root / self._from_root(stated[field]))
-                having = (table for table in tables if field in table.shared)
-                return next(
-                    (t for t in having if os.path.normpath(self.root / t.shared[field]) == path), None
-                )
+                having = [table for table in tables if field in table.shared]
+                found = [one for one in having if self._is_same(one.shared[field], stated[field])]
+                return found[0] if len(found) == 1 else None
         return None if tables[1:] else tables[0]
+
+    def _is_same(self, listed: str, stated: Any) -> bool:
+        """Return whether a system of the file is the stated one. ``FILE.py`` stands for any ``FILE.py:NAME``."""
+        (file, name), (other_file, other_name) = split(listed), split(str(self._from_root(stated)))
+        is_same_file = os.path.realpath(self.root / file) == os.path.realpath(self.root / other_file)
+        return is_same_file and (name == other_name or not name or not other_name)
 
     def _from_root(self, value: Any) -> Any:
         """Make the paths that exist from the user's directory relative to the root. Leave other values alone."""

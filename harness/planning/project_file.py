@@ -147,6 +147,8 @@ def _decoded(name: str, value: object, where: str) -> object:
     struct = RunSpec if name in RUN_FIELDS else CommandSettings
     if name in ("args", "checkers") and isinstance(value, str):  # A repeatable flag is often given once.
         value = [value]
+    if any("\0" in str(item) for item in (value if isinstance(value, list) else [value])):
+        raise UsageError(f"{where}: expected text without a null character")
     try:
         decoded = getattr(decode({name: value}, struct, "", known), name)
     except UsageError as error:

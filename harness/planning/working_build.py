@@ -1,19 +1,21 @@
 """Runs a project's build command in its working tree, so that no run tests an outdated program.
 
-The command is skipped if it has already succeeded on the same files. Parallel tests therefore do not rebuild a
-program that others are running.
+The command is skipped if it was the last to run, and succeeded on the same files. Parallel tests therefore do not
+rebuild a program that others are running.
 """
 
 from __future__ import annotations
 
 import hashlib
 import os
+import re
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 lazy import fcntl
+lazy import pwd
 
 import msgspec
 
@@ -24,7 +26,7 @@ from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
 from harness.systems.compose.project import is_compose
 from splitbrain_io.console import say
-from splitbrain_io.platforms import require_linux
+from splitbrain_io.platforms import require_linux, sudo_caller
 lazy from splitbrain_io.progress import say_progress
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
@@ -32,6 +34,20 @@ IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 BUILD_S = 3600.0
 """A build that takes longer is assumed to hang."""
 LOG_LINES = 30
+OWN_IMAGES = "splitbrain-project:"
+"""The tag of a working tree's image begins with this."""
+TOOL_VARIABLE = re.compile(
+    r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
+)
+
+
+class _Record(msgspec.Struct):
+    """The last build of a working tree. There is only one, because any other may have replaced its products."""
+
+    recipe: str
+    sources: str
+    """This is empty if a source was edited during the build."""
+    products: set[str]
 
 
 def with_build(fields: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -39,37 +55,85 @@ def with_build(fields: Mapping[str, Any]) -> Mapping[str, Any]:
     command = fields.get("build")
     if not isinstance(command, str) or not command or fields.get("version") is not None:
         return fields
-    tag = _build(command)
+    tag = _tag_for(command)
+    _build(command, tag)
     options = fields.get("options", {})
-    if IMAGE_VARIABLE in command and isinstance(options, dict) and not is_compose(str(fields.get("system"))):
-        return {**fields, "options": {IMAGE.name: tag, **options}}
-    return fields
+    if (
+        IMAGE_VARIABLE not in command
+        or not isinstance(options, dict)
+        or is_compose(str(fields.get("system")))
+    ):
+        return fields
+    # A regression test names the image of the clone in which it was written.
+    is_open = str(options.get(IMAGE.name, tag)).startswith(OWN_IMAGES)
+    return {**fields, "options": {**options, IMAGE.name: tag}} if is_open else fields
 
 
 def rebuild(spec: RunSpec) -> None:
     """Build the working tree before a stored run is repeated on it. Raises UsageError."""
     if spec.build and spec.version is None:
-        _build(spec.build)
+        image = str(spec.options.get(IMAGE.name))
+        _build(spec.build, image if image.startswith(OWN_IMAGES) else _tag_for(spec.build))
 
 
-def _build(command: str) -> str:
-    """Run the command unless its results are current, and return the tag for its image."""
-    require_linux("build")
-    name = hashlib.sha256(os.fsencode(Path.cwd()) + os.fsencode(command)).hexdigest()[:20]
-    record = cache_directory() / "working-builds" / name
-    tag = f"splitbrain-project:{name}"
+def forget() -> None:
+    """Make the next run build again. The build of a copy may install files that the working tree's runs use."""
+    with suppress(OSError):
+        _record_file().unlink()
+
+
+def is_outdated() -> bool:
+    """Return whether the sources have changed since the working tree was built."""
+    record = _read_record()
+    with suppress(UsageError):
+        return record is not None and record.sources != _sources()
+    return False
+
+
+def variables_of(command: str) -> dict[str, str]:
+    """Return the environment variables that a build command names, and those of compilers."""
+    named = re.findall(r"\$\{?(\w+)", command)
+    names = (name for name in sorted(os.environ) if name in named or TOOL_VARIABLE.fullmatch(name))
+    return {name: os.environ[name] for name in names}
+
+
+def _checksum(*parts: object) -> str:
+    return hashlib.sha256(ascii(parts).encode()).hexdigest()[:20]
+
+
+def _tag_for(command: str) -> str:
+    return OWN_IMAGES + _checksum(Path.cwd(), command)
+
+
+def _record_file() -> Path:
+    return cache_directory() / "working-builds" / _checksum(Path.cwd())
+
+
+def _read_record() -> _Record | None:
     try:
-        record.parent.mkdir(0o700, parents=True, exist_ok=True)
-        with record.with_suffix(".lock").open("wb") as lock:
+        return msgspec.json.decode(_record_file().read_bytes(), type=_Record)
+    except OSError, msgspec.DecodeError:
+        return None
+
+
+def _build(command: str, tag: str) -> None:
+    """Run the command unless its results are current."""
+    require_linux("build")
+    file, recipe = _record_file(), _checksum(command, variables_of(command))
+    try:
+        file.parent.mkdir(0o700, parents=True, exist_ok=True)
+        with file.with_suffix(".lock").open("wb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if IMAGE_VARIABLE in command or not _is_current(record):  # An image may have been removed since.
-                record.unlink(missing_ok=True)
-                _run(command, tag, record.with_suffix(".log"))
-                with suppress(UsageError):  # Outside a repository, every command builds.
-                    record.write_bytes(msgspec.json.encode([_sources(), list(_products())]))
+            if IMAGE_VARIABLE not in command and _is_current(recipe):  # An image may have been removed since.
+                return
+            file.unlink(missing_ok=True)
+            before = _tracked_content()
+            _run(command, tag, file.with_suffix(".log"))
+            if before is not None:  # Where git does not see the sources, every command builds.
+                sources = _sources() if _tracked_content() == before else ""
+                file.write_bytes(msgspec.json.encode(_Record(recipe, sources, set(_products()))))
     except OSError as error:
         raise UsageError(one_line(f"build: {error}")) from error
-    return tag
 
 
 def failure(log: Path, problem: str) -> UsageError:
@@ -82,15 +146,17 @@ def failure(log: Path, problem: str) -> UsageError:
 
 def _run(command: str, tag: str, log: Path) -> None:
     say_progress(f"building: {one_line(command)}")
+    account, variables = ({}, {}) if IMAGE_VARIABLE in command else _as_owner()
     with log.open("wb") as output:
         try:
             status = subprocess.call(
                 ["/bin/sh", "-c", command],
-                env={**os.environ, IMAGE_VARIABLE: tag},
+                env={**os.environ, **variables, IMAGE_VARIABLE: tag},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
                 timeout=BUILD_S,
+                **account,
             )
         except subprocess.TimeoutExpired:
             raise failure(log, f"build: no result within {BUILD_S / 60:g} minutes") from None
@@ -98,13 +164,43 @@ def _run(command: str, tag: str, log: Path) -> None:
         raise failure(log, f"build: exit status {status}")
 
 
-def _is_current(record: Path) -> bool:
-    """Return whether the sources and the products are as the last build has left them."""
+def _as_owner() -> tuple[dict[str, Any], dict[str, str]]:
+    """Under ``sudo``, return the arguments and the variables that start a process as the project's owner.
+
+    Root would leave files in the working tree that the owner's next build cannot replace.
+    """
+    caller = sudo_caller()
+    if caller is None or Path.cwd().stat().st_uid != caller[0]:
+        return {}, {}
+    user, group = caller
     try:
-        sources, products = msgspec.json.decode(record.read_bytes())
-        return bool(sources == _sources() and set(products) <= set(_products()))
-    except FileNotFoundError, msgspec.DecodeError, UsageError:
+        entry = pwd.getpwuid(user)
+    except KeyError:
+        return {}, {}
+    account = {"user": user, "group": group, "extra_groups": os.getgrouplist(entry.pw_name, group)}
+    return account, {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
+
+
+def _is_current(recipe: str) -> bool:
+    """Return whether the last build had this recipe, and the sources and the products are as it has left them."""
+    record = _read_record()
+    if record is None or record.recipe != recipe:
         return False
+    with suppress(UsageError):
+        return record.sources == _sources() and record.products <= set(_products())
+    return False
+
+
+def _tracked_content() -> str | None:
+    """Return a checksum of the content of the tracked files; None if git does not see the working directory."""
+    try:
+        root = versions.repository_of(Path.cwd())
+        if versions.is_ignored(root, Path.cwd()):
+            return None
+        edits = versions.git(root, "diff", "--binary", "--no-ext-diff", "--no-textconv")
+        return _checksum(versions.git(root, "ls-files", "--stage"), edits)
+    except UsageError:
+        return None
 
 
 def _sources() -> str:
@@ -129,7 +225,7 @@ def _products() -> Iterator[str]:
 
 def _described(file: Path) -> str:
     try:
-        status = file.lstat()
+        status = file.stat()
     except OSError:
         return ascii(str(file))
     return ascii((str(file), status.st_size, status.st_mtime_ns, status.st_mode))

@@ -207,7 +207,8 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     if run.traits.is_guest:
         steps.append("splitbrain vm build --download")
     if not archive.local_objects:
-        steps.append(f"splitbrain replay run{times}")
+        at = " --at HEAD" if project and run.spec.get("version") else ""
+        steps.append(f"splitbrain replay run{at}{times}")
     elif archive.test_command:
         steps.append(archive.test_command)
     else:

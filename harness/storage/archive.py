@@ -63,10 +63,13 @@ class Archive:
 
     def __init__(self, run: Run, spec: RunSpec, failed_at: int | None = None) -> None:
         self._test = recorded_test(run.made_by)
-        scripts = [path for path in project_programs.programs(run) if path.suffix in project_programs.SCRIPTS]
-        self.files = files = UserFiles(spec, self._test.file if self._test else None, scripts)
         self.project = project_commit.recorded(run.made_by) if project_programs.needs_sources(run) else None
         """If the nodes ran the user's own code, the archive is unpacked in a clone of this commit."""
+        scripts = [path for path in project_programs.programs(run) if path.suffix in project_programs.SCRIPTS]
+        if self.project is not None and not self.project.has_changes:
+            # The clone has the others as the nodes ran them, and the working tree may have a fix by now.
+            scripts = [path for path in scripts if project_commit.has_file(self.project, path)]
+        self.files = files = UserFiles(spec, self._test.file if self._test else None, scripts)
         self.local_objects = local_objects(spec)
         """what ``replay`` cannot load. Only ``test_command``, if there is one, then repeats the run"""
         self.requirements = files.requirements()
@@ -263,9 +266,8 @@ class Archive:
 
     def _add_run(self, run: Run, records: dict[str, str]) -> None:
         made_by = {**run.made_by, "folder": self._member(self._start), "files": {}}
-        if not project_programs.is_own(
-            run
-        ):  # The name of a private repository is nothing to another's maintainers.
+        # The name of a private repository is nothing to another's maintainers.
+        if not project_programs.is_own(run):
             made_by.pop(project_commit.KEY, None)
         is_same = not self.notes
         for name, digest in mapping(run.made_by.get("files")).items():
@@ -279,7 +281,10 @@ class Archive:
         if not is_same:  # so that ``replay`` expects differences
             made_by.pop("sources", None)
         # A run's name may be derived from the path of its system.
-        described = self._setting({**run.spec, "name": TOP, **self._old_version(run), "made_by": made_by})
+        fields = {**run.spec, "name": TOP, **self._old_version(run), "made_by": made_by}
+        if self.project is not None:  # The recipient builds the commit.
+            fields.pop("version", None)
+        described = self._setting(fields)
         settings = self._without_passwords(RUN_FILE, msgspec.yaml.encode(described).decode())
         self.members[f"run/{RUN_FILE}"] = settings.encode()
         with suppress(FileNotFoundError):

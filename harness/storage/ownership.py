@@ -9,12 +9,14 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from splitbrain_io.platforms import sudo_caller
+
 _returned_stores: set[Path] = set()
 
 
 def return_at_exit(directory: Path) -> None:
     """Under ``sudo``, give a directory that Splitbrain has created to the caller when this process ends."""
-    if caller := _caller():
+    if caller := sudo_caller():
         atexit.register(_give, directory.absolute(), *caller)
 
 
@@ -23,7 +25,7 @@ def return_store(root: Path, created: Iterable[Path], *, is_new: bool) -> None:
 
     The store and the directories ``created`` for it change hands at once, because the process may be killed.
     """
-    caller = _caller()
+    caller = sudo_caller()
     if caller is None:
         return
     root = root.resolve()
@@ -33,14 +35,6 @@ def return_store(root: Path, created: Iterable[Path], *, is_new: bool) -> None:
     if root not in _returned_stores and root.stat().st_uid == caller[0]:
         _returned_stores.add(root)
         atexit.register(_give, root, *caller, former_owner=0)  # the nodes of another run keep their data
-
-
-def _caller() -> tuple[int, int] | None:
-    """Return the user and the group that have called ``sudo``."""
-    user, group = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
-    if user.isdecimal() and group.isdecimal() and hasattr(os, "fwalk") and os.geteuid() == 0:
-        return int(user), int(group)
-    return None
 
 
 def _give(directory: Path, user: int, group: int, former_owner: int | None = None) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 from collections.abc import Mapping
 from functools import cache
@@ -11,13 +12,12 @@ from typing import Any
 import msgspec
 
 from harness.errors import UsageError
-from harness.planning import versions
+from harness.planning import versions, working_build
+from harness.planning.cache import cache_directory
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
 
 KEY = "project"
-SUFFIX = ".commit"
-"""A file with this suffix, beside the build of a commit, has that commit's record."""
 
 
 class ProjectCommit(msgspec.Struct, frozen=True):
@@ -37,10 +37,14 @@ def entry(spec: RunSpec, *, has_user_files: bool) -> dict[str, Any]:
     here = Path.cwd()
     if spec.version is not None:
         found = _of_version(spec.version, here)
+    elif versions.is_stack(spec) and (built := _of_build(spec.system)):
+        found = built
     elif not (has_user_files or spec.build or here.is_relative_to(ROOT)):
         found = None
     else:  # Simulated runs are too short to ask git for each.
         found = _cached(here) if spec.simulated else _of_working_tree(here)
+        if found and spec.build and not spec.simulated and working_build.is_outdated():
+            found = msgspec.structs.replace(found, has_changes=True)
     return {} if found is None else {KEY: msgspec.to_builtins(found)}
 
 
@@ -51,19 +55,40 @@ def recorded(made_by: Mapping[str, Any]) -> ProjectCommit | None:
         return None
 
 
-def record_build(directory: Path, repository: Path, commit: str) -> None:
-    """Note that ``directory`` is a build of this commit."""
-    directory.with_suffix(SUFFIX).write_bytes(msgspec.json.encode(ProjectCommit(_name(repository), commit)))
+def has_file(project: ProjectCommit, file: Path) -> bool:
+    """Return whether the commit has a file of the working tree, with its present content."""
+    try:
+        committed = versions.git(
+            file.parent, "rev-parse", "--verify", "--end-of-options", f"{project.commit}:./{file.name}"
+        )
+        return committed == versions.git(file.parent, "hash-object", "--", file.name)
+    except UsageError:
+        return False
+
+
+def record_build(place: str, repository: Path, commit: str) -> None:
+    """Note that a directory, an image or the copy of a Compose file is a build of this commit."""
+    file = _file_of(place)
+    file.parent.mkdir(0o700, parents=True, exist_ok=True)
+    file.write_bytes(msgspec.json.encode(ProjectCommit(_name(repository), commit)))
+
+
+def _file_of(place: str) -> Path:
+    return cache_directory() / "built-commits" / hashlib.sha256(os.fsencode(place)).hexdigest()[:20]
+
+
+def _of_build(place: str) -> ProjectCommit | None:
+    try:
+        return msgspec.json.decode(_file_of(place).read_bytes(), type=ProjectCommit)
+    except OSError, msgspec.DecodeError:
+        return None
 
 
 def _of_version(version: str, here: Path) -> ProjectCommit | None:
-    if versions.label(version) != version:
-        working = _cached(here)
-        return working and ProjectCommit(working.name, version)
-    try:
-        return msgspec.json.decode(Path(version).with_suffix(SUFFIX).read_bytes(), type=ProjectCommit)
-    except OSError, ValueError, msgspec.MsgspecError:
-        return None
+    if versions.label(version) == version:
+        return _of_build(version)
+    working = _cached(here)
+    return working and ProjectCommit(working.name, version)
 
 
 def _of_working_tree(here: Path) -> ProjectCommit | None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import re
 import shutil
 import subprocess
 import time
@@ -28,7 +27,7 @@ from harness.live.third_party.versions import BUILD_FILE
 from harness.planning import cache
 from harness.planning.cache_access import barriers_to, copying, directory_for
 from harness.planning.versions import without_repository
-from harness.planning.working_build import BUILD_S, IMAGE_VARIABLE, failure
+from harness.planning.working_build import BUILD_S, IMAGE_VARIABLE, failure, forget, variables_of
 from splitbrain_io.platforms import require_linux
 
 NO_BUILD = "true"
@@ -37,10 +36,6 @@ HAS_IMAGE = ".image"
 """the suffix of a file beside each build that tags an image"""
 RECORD_FORMAT = 2
 NEWER_S = 0.01
-TOOL_VARIABLE = re.compile(
-    r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
-)
-"""environment variables that choose a compiler or its options"""
 
 Sources = Mapping[str, Path]
 """the path of each file in the repository -> where it is now"""
@@ -96,7 +91,8 @@ class Builder:
         inside = Path.cwd().relative_to(self.root)
         try:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
-            recipe = (RECORD_FORMAT, self.root, self.command, self._variables(), self.makes_image, inside)
+            variables = {} if self.command is None else variables_of(self.command)
+            recipe = (RECORD_FORMAT, self.root, self.command, variables, self.makes_image, inside)
             inputs = ascii((recipe, digests, sorted(edited.items())))
             builds = directory_for("builds", barriers_to(self.root))
             tree = builds / hashlib.sha256(inputs.encode()).hexdigest()[:20]
@@ -116,20 +112,13 @@ class Builder:
             raise UsageError(one_line(f"{self.role}: cannot build {name}: {e}")) from e
         return Build(tree, _tag(tree) if self.makes_image else "", products, read, tuple(period))
 
-    def _variables(self) -> dict[str, str]:
-        """Return the environment variables that the command names, and those of compilers."""
-        if self.command is None:
-            return {}
-        named = re.findall(r"\$\{?(\w+)", self.command)
-        names = (name for name in sorted(os.environ) if name in named or TOOL_VARIABLE.fullmatch(name))
-        return {name: os.environ[name] for name in names}
-
     def _executed(self, name: str, tree: Path, inside: Path, sources: Mapping[str, str]) -> list[Any]:
         """Run the command, and return the last three fields of its ``Build``."""
         (tree / inside).mkdir(parents=True, exist_ok=True)
         if self.command is None:
             return [[], [], [0.0, 0.0]]
         self.note(f"building {name}")
+        forget()
         began = time.time()
         self._run(self.command, name, tree, inside)
         period = [began, time.time()]

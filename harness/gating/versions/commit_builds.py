@@ -39,12 +39,13 @@ def at_version(spec: RunSpec, version: str, note: Callable[[str], None]) -> RunS
     tree = versions.tree_of(root, commit)
     command = build_in(tree / Path.cwd().relative_to(root), spec.build)
     build = Builder(root, command, note, makes_image, role="--at").build(version, files_below(tree))
-    record_build(build.directory, root, commit)
     if not is_stack:
-        return replace(spec, version=build.version)
+        record_build(build.version, root, commit)
+        return replace(spec, version=build.version, build=command)
     compose_file = Path(spec.system).resolve()
     if not compose_file.is_relative_to(root):
         raise UsageError(f"--at: {spec.system} is no source file of {root}")
     copy = build.directory / compose_file.relative_to(root)
     link_variables(compose_file, copy)
+    record_build(str(copy), root, commit)
     return replace(spec, system=str(copy), build=None, version=None)

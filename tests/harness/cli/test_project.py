@@ -177,6 +177,7 @@ def test_a_path_on_the_command_line_is_relative_to_the_user_s_directory(root, mo
         ('system = "raft"\nbin = "node"', ["mutually exclusive"]),
         ("[systems.a]\nnodes = 3", ["systems.a", "`system` or `bin`"]),
         ("", ["`system` or `bin`"]),
+        ('system = "raft"\nbuild = "a\\u0000"', ["build", "null character"]),
         ("system = raft", ["invalid TOML", "line 1"]),
     ],
 )
@@ -227,16 +228,63 @@ def test_the_base_is_built_with_its_own_command(root, tmp_path):
     assert [project.build_in(tmp_path, command) for command in ("cmake .", "ninja")] == ["make", "ninja"]
 
 
-@pytest.mark.needs("git")
-def test_the_gate_lists_an_edit_of_the_file(call, root):
+def test_an_exact_run_of_the_project_s_system_is_still_built(root):
+    text = 'system = "client.py"\nbuild = "make"\nrate = 1'
+    assert completed(root, text, {"system": "client.py", "exact": True}).keys() == {
+        "system",
+        "exact",
+        "build",
+    }
+    assert "build" not in completed(root, text, {"system": "other.py", "exact": True})
+
+
+def test_an_exact_run_can_name_one_of_several_systems(root):
+    assert completed(root, SEVERAL, {"system": "log", "exact": True})["system"] == "raft"
+
+
+def test_a_system_is_recognized_by_its_file_unless_another_has_the_same(root):
+    text = """
+        systems.log = {system = "log.py", rate = 1}
+        systems.small = {system = "store.py", rate = 2}
+        systems.big = {system = "store.py", nodes = 9}
+    """
+    assert completed(root, text, {"system": f"{root}/log.py:LOG"})["rate"] == 1
+    assert "rate" not in completed(root, text, {"system": "store.py", "nodes": 9})
+
+
+def test_mutate_takes_its_system_and_options_from_the_file(call, root):
+    assert mentions(call("mutate").err, "--system")
+    write(root, 'system = "raft"\noption.config.no_such_setting = 1')
+    assert mentions(call("mutate", "--sample=1", "--short-runs=1").err, "no_such_setting")
+
+
+def commit_all(root):
     (root / ".git").rmdir()
-    call("init", "--protocol")
     for arguments in (
         ["init", "-q"],
         ["add", "."],
         ["-c", "user.name=a", "-c", "user.email=a@b", "commit", "-qm."],
     ):
         subprocess.run(["git", *arguments], check=True)
-    with (root / "splitbrain.toml").open("a") as file:
-        file.write("\n[option]\nworkload.keys = 1\n")
-    assert mentions(call("gate", "--base=HEAD").out, "Checks intact", "splitbrain.toml")
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(
+    "edit",
+    [
+        "echo 'option.workload.keys = 1' >> splitbrain.toml",
+        "sed -i.old /strict/d splitbrain.toml",
+        "rm splitbrain.toml",
+        "cd splitbrain; echo 'system = \"protocol.py\"' > splitbrain.toml",
+    ],
+)
+def test_a_change_to_the_file_is_listed_and_cannot_pass_a_strict_gate(call, root, monkeypatch, edit):
+    call("init", "--protocol")
+    write(root, 'system = "splitbrain/protocol.py"\ngate.strict = true\n')
+    commit_all(root)
+    monkeypatch.chdir("splitbrain")
+    assert call("gate", "--base=HEAD").code == 0
+    subprocess.run(["sh", "-c", edit], cwd=root, check=True)
+    called = call("gate", "--base=HEAD", "--system=protocol.py")
+    assert mentions(called.out, "Checks intact", "splitbrain.toml")
+    assert called.code == 2

@@ -269,7 +269,7 @@ def test_mistakes_get_one_line(project, call):
     Path("kv.go").write_text("package main")
     refused(call("gate", "--base=main", "--bin=./kv"), "--build", "kv.go")
     refused(call("gate", "--base=main", "--bin=./kv", "--build=echo undefined; exit 3"), "3", "undefined")
-    refused(call("gate", "--base=.", "--bin=./kv", "--build=make"), "--build", "commit")
+    refused(call("gate", "--base=.", "--bin=./kv", "--build=exit 3"), "build", "exit status 3")
     refused(project.gate("--build=make"), "--build")
     refused(project.gate("--bin=./kv"), "--bin")
 

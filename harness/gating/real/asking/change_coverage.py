@@ -14,7 +14,6 @@ from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.real.versions.used_files import Evidence
 from harness.gating.simulated.coverage import unexecuted_statements
 from harness.limitations import MORE_TIME, REQUIRE_TESTED, Effect, Kind, Limitation, having
-from harness.planning.project_root import PROJECT_FILE
 from harness.planning.upgrades import is_upgrade
 from splitbrain_io.english import count, listing
 
@@ -165,8 +164,7 @@ def of_edited_tests(evidence: Evidence) -> Answer:
     lack = Limitation(Kind.CHECKS_CHANGED, "the change edits the client or the checks", "review those edits")
     answer.limitations.append(lack)
     for name in evidence.of_test():
-        is_shared = name in shared or Path(name).name == PROJECT_FILE
-        how = "both versions use its new content" if is_shared else "the base ran with its own"
+        how = "both versions use its new content" if name in shared else "the base ran with its own"
         text = f"This file of the test is new or has changed, and {how}."
         first_line = SourceRange(str(evidence.root / name), 1, 1)
         answer.findings.append(Finding(text=text, level="warning", places=[first_line]))

@@ -131,12 +131,10 @@ class Evidence:
         return sorted({*through_client, *self.borrowed, *self._changed_without_effect()})
 
     def of_test(self) -> list[str]:
-        """Return the changed files of the client, the checks and the settings, except for code that nodes run too."""
+        """Return the changed files of the client and the checks, except for the project's code that nodes run too."""
         used_by_client = self.changed_among(self.by_client)
         used_only_by_client = self._unused_names(used_by_client, self.by_nodes[NEW])
-        changed_tests = [
-            name for name in self.files.changed if name in self.tests or Path(name).name == PROJECT_FILE
-        ]
+        changed_tests = set(self.tests).intersection(self.files.changed)
         return sorted({*self.borrowed, *changed_tests, *used_only_by_client})
 
     def unread(self) -> list[str]:

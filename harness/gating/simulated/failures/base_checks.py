@@ -15,12 +15,7 @@ from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.simulated.failures import correctness
-from harness.gating.simulated.failures.check_edits import (
-    CheckEdits,
-    checker_edits,
-    harness_edits,
-    settings_edits,
-)
+from harness.gating.simulated.failures.check_edits import CheckEdits, checker_edits, harness_edits
 from harness.gating.simulated.failures.repetitions import signatures_of
 from harness.gating.versions.change import Change
 from harness.gating.versions.edits import Edit
@@ -106,9 +101,9 @@ class BaseChecks:
 
 
 def without_protocols(change: Change) -> Answer | None:
-    """List the edits to checkers and settings in a change that affects no protocol; None if it has none."""
-    findings = [*checker_edits(change), *settings_edits(change)]
-    summary = "The change edits checkers or their settings, but no protocol, so nothing was run."
+    """List the edits to checkers in a change that affects no protocol; None if it has none."""
+    findings = checker_edits(change)
+    summary = "The change edits checkers, but no protocol, so nothing was run."
     return Answer(summary=summary, findings=findings, skipped=True) if findings else None
 
 

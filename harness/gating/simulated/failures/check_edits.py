@@ -11,7 +11,6 @@ from harness.gating.answers import Finding, SourceRange
 from harness.gating.versions.change import DOCUMENTATION_SUFFIXES, Change
 from harness.gating.versions.edits import Edit
 from harness.planning.checks import FIELDS, INVARIANTS, Transfer, counterpart, shape
-from harness.planning.project_root import PROJECT_FILE
 from harness.planning.reach import Definition, Reach, parts
 from nodes.description import System
 from nodes.kernel import Core
@@ -140,22 +139,8 @@ def checker_edits(change: Change, system: System | None = None) -> list[Finding]
     ]
 
 
-def settings_edits(change: Change) -> list[Finding]:
-    """List the edit to the project's file, whose options and promises apply to both versions."""
-    return [
-        Finding(
-            text=f"The change edits {PROJECT_FILE}. {ONLY_NEW}",
-            level="warning",
-            places=[SourceRange(str(file), 1, 1)],
-        )
-        for file in change.files
-        if file.name == PROJECT_FILE
-    ]
-
-
 def harness_edits(change: Change) -> Iterator[Finding]:
-    """Yield the edits to the harness itself, and to the settings and tolerances with which the gate is called."""
-    yield from settings_edits(change)
+    """Yield the edits to the harness itself, and to the tolerances with which a script calls the gate."""
     if edits := change.edits(_changed_in(change, *HARNESS)):
         names = dict.fromkeys(Path(edit.file).relative_to(ROOT).as_posix() for edit in edits)
         yield Finding(
