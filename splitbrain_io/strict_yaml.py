@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Hashable
 from contextlib import suppress
 from typing import Any
@@ -91,5 +92,6 @@ def _integer(loader: Any, node: yaml.ScalarNode) -> int:
     return int(digits if digits.lstrip("+-").isdecimal() else loader.construct_yaml_int(node))
 
 
+StrictLoader.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"0\d+$"), ["0"])  # such as 0900
 StrictLoader.add_constructor("tag:yaml.org,2002:int", _integer)
 StrictLoader.add_constructor("tag:yaml.org,2002:map", _mapping)

@@ -54,7 +54,8 @@ def repeating(operations: Sequence[Operation]) -> list[Step]:
     chosen: list[Step] = []
     for f in sorted({done.f for done in operations}):
         own = [done for done in operations if done.f == f]
-        chosen += steps(partial(_repeated, sorted(own[::-1], key=_was_served)), own)
+        in_turn = sorted(own, key=lambda done: (_was_served(done), -done.invoke.index))
+        chosen += steps(partial(_repeated, in_turn), own)
     return chosen
 
 

@@ -150,7 +150,7 @@ def describe(planned: Plan, folder: Path, *, asks_git: bool = True) -> None:
         **made_by(),
         **files,
         **(project_commit.entry(spec, has_user_files=bool(files)) if asks_git else {}),
-        **options_entry(derived_options(planned), is_built_in=spec.bin is None and spec.system in OWN),
+        **options_entry(derived_options(planned), is_built_in=not spec.bin and spec.system in OWN),
         **system_identity(spec, planned.sut),
     }
     described = {**msgspec.to_builtins(spec), "made_by": provenance}

@@ -57,7 +57,7 @@ def test_faults_by_number_with_their_ops() -> None:
     h.phase("final")
     first, second = faults(h.ops)
     assert (first.family, first.start, first.unfired is not None) == ("pause", None, True)
-    assert (second.start, second.stop, second.evidence) == (start, stop, {"nodes": {}})
+    assert (second.start.index, second.stop.index, second.evidence["nodes"]) == (start.index, stop.index, {})
     assert second.describe() == "fault 1 (kill:one on n1)"
     assert (phase_position(h.ops, "main"), phase_position(h.ops, "final")) == (0, 4)
     assert phase_position(h.ops, "other") is None

@@ -21,7 +21,7 @@ def failed_during(ops: Sequence[Op], fault_ops: Sequence[Op], start: Op) -> int:
     others = [
         (fault.since, fault.stop.time if fault.stop is not None else ops[-1].time)
         for fault in faults(fault_ops)
-        if fault.start is not None and fault.start is not start
+        if fault.start is not None and fault.start.index != start.index
     ]
     invoked: dict[object, int] = {}
     was_served: dict[str | None, bool] = {}

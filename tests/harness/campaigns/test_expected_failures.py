@@ -32,10 +32,11 @@ def run(call, text):
     [
         ("nemesis: kill", "g-set"),
         ("faults: [{start_ms: 1, stop_ms: 9, family: kill, shape: one, target: one}]", "g-set"),  # data
-        ("nemesis: none", "register"),
+        ("nemesis: none", "g-set"),
+        ("nemesis: none, exact: true", "register"),
     ],
 )
-def test_with_faults_the_expectation_does_not_change_the_workload(tmp_path, faults, workload):
+def test_the_expectation_does_not_change_the_workload(tmp_path, faults, workload):
     file = tmp_path / "c.yaml"
     file.write_text(f"name: c\nexpect: invalid\ndefaults: {{system: gossip, {faults}}}")
     assert [run.spec.workload for run in plan(load(file), Overrides(), "c")] == [workload]

@@ -117,6 +117,7 @@ def test_no_help_text_is_truncated(call: Call, monkeypatch: pytest.MonkeyPatch) 
     for path, command in found.items():
         shown = "".join(call(*path, "--help").out.split())
         options = [one for one in command.params if getattr(one, "help", None) and not one.hidden]
-        for one in (command, *getattr(command, "commands", {}).values(), *options):
+        listed = [one for one in (command, *getattr(command, "commands", {}).values()) if not one.hidden]
+        for one in (*listed, *options):
             assert one.help, (path, one.name)
             assert "".join(one.help.split()) in shown, (path, one.name)
