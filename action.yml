@@ -189,6 +189,7 @@ runs:
         artifact=$(mktemp -d "$RUNNER_TEMP/splitbrain-artifact.XXXXXX")
         echo "directory=$artifact" >> "$GITHUB_OUTPUT"
         code=0
+        if [ "$GATE_STORE" = store ] && [ -d splitbrain-store ]; then GATE_STORE=splitbrain-store; fi
         "$GATE_COMMAND" export --artifact "$artifact" --store "$GATE_STORE" \
           --include "$GATE_RESULTS/junit.xml" --include "$GATE_RESULTS/summary.md" || code=$?
         [ ! -f "$artifact/summary.md" ] || cat "$artifact/summary.md" >> "$GITHUB_STEP_SUMMARY"

@@ -20,6 +20,7 @@ from harness.errors import UsageError, refused_file
 from harness.planning import project_file
 from harness.planning.project import Project
 from harness.planning.project_root import PROJECT_FILE
+from harness.storage.store import store_of_project
 lazy from harness.cli import init_compose
 
 SETTINGS = """\
@@ -98,7 +99,10 @@ def init(
     found = origin()
     files = starter.files
     if starter.kind is not None:
-        files = files | init_jobs.workflows(starter.kind, found.requirement, starter.steps, starter.systems)
+        store = store_of_project(folder).name
+        files = files | init_jobs.workflows(
+            starter.kind, found.requirement, store, starter.steps, starter.systems
+        )
     _write(with_workflows_at_root(files, folder), folder)
     inside = "" if folder == Path() else f"cd {folder}; "
     for remark in starter.remarks:

@@ -43,7 +43,7 @@ on:
 {job}\
       - uses: actions/cache/restore@v5  # the failures of earlier nights, which are retried first
         with:
-          path: store/known
+          path: {store}/known
           key: {artifact}-known-${{{{ github.run_id }}}}-${{{{ github.run_attempt }}}}
           restore-keys: {artifact}-known-
       - run: |
@@ -51,11 +51,11 @@ on:
       - uses: actions/cache/save@v5
         if: always()
         with:
-          path: store/known
+          path: {store}/known
           key: {artifact}-known-${{{{ github.run_id }}}}-${{{{ github.run_attempt }}}}
       - name: Copy the results without secrets
         if: always()
-        run: splitbrain export --artifact "$RUNNER_TEMP/artifact" --include store/latest/summary.md
+        run: splitbrain export --artifact "$RUNNER_TEMP/artifact" --include {store}/latest/summary.md
       - run: cat "$RUNNER_TEMP/artifact/summary.md" >> "$GITHUB_STEP_SUMMARY" || true
         if: always()
 {upload}"""
@@ -94,7 +94,7 @@ UPLOAD = """\
           path: ${{{{ runner.temp }}}}/artifact
 """
 AS_ROOT = """\
-# sudo drops the job's variables, so they reach the gate through a pipe.
+# sudo drops the job's variables, so they reach Splitbrain through a pipe.
           exec < <(env -0) sudo \\
             perl -0e '/(.*?)=(.*)\\0/s and $ENV{$1} = $2 while <STDIN>; exec @ARGV or die "$ARGV[0]: $!"' \\
             """
@@ -181,12 +181,12 @@ def for_all(kinds: Sequence[Kind]) -> Kind:
 
 
 def workflows(
-    kind: Kind, requirement: str, own_steps: str = "", systems: Sequence[str] = ()
+    kind: Kind, requirement: str, store: str, own_steps: str = "", systems: Sequence[str] = ()
 ) -> dict[str, str]:
     """Return both workflows by their paths.
 
-    ``requirement`` is what pip installs, and ``own_steps`` set up the project's language. Each of several
-    ``systems`` gets a job of its own.
+    ``requirement`` is what pip installs, and ``store`` the name of the store. ``own_steps`` set up the project's
+    language. Each of several ``systems`` gets a job of its own.
     """
     matrix = MATRIX.format(names=json.dumps(systems)) if systems[1:] else ""
     files = {}
@@ -198,6 +198,7 @@ def workflows(
         artifact = f"splitbrain-{name}" + ("-${{ matrix.system }}" if matrix else "")
         files[path] = template.format(
             job=JOB.format(requirement=requirement, name=name, minutes=minutes, matrix=matrix, steps=steps),
+            store=store,
             prefix=kind.prefix,
             system=' --system "$SYSTEM"' if matrix else "",
             artifact=artifact,

@@ -76,6 +76,7 @@ def request(stack, n):
 def recovered(stack, calls):
     """After the last fault, this must become true and stay true. `call.ok` says whether call `call.n` returned."""
     # For example, read all orders, and assert that each call that returned has exactly one.
+    # Catch an answer such as 404 and assert on it, because any other exception only makes the run unknown.
     # Assert what may take time. For harm that cannot go away, raise splitbrain.Violation("paid twice").
     request(stack, len(calls))
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.storage.store import slug
 
 WORKFLOWS = ".github/workflows/"
-ACTION_PATH = re.compile(r"(?<=path: )store/\S+|(?<=-version-file: )\S+")
+ACTION_PATH = re.compile(r"(?<=path: )\S+/known|(?<=-version-file: )\S+")
 
 
 def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[str, str]:

@@ -136,8 +136,10 @@ def replay(
         )
     say(f"seed {spec.seed}: {short_path(folder)}")
     if tested := project_commit.recorded(made_by):
-        (detail if at is None else say)(f"the run tested {tested}")
-    if at is None:
+        detail(f"the original run tested {tested}")
+    if at is not None:
+        say(f"the replay tests {at}")
+    else:
         _say_which_code(spec.version, changed_files(made_by))
     with in_original_directory(made_by):
         if messages:

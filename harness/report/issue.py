@@ -189,6 +189,7 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     times = f" --times {max(shrunk.repeats, 2) if shrunk else TIMES}" if is_real else ""
     project = archive.project
     steps = [
+        *([f"# in a fresh clone of {project.name}, with the archive in its root"] if project else []),
         *([f"git checkout {quote(project.commit)}"] if project else []),
         f"tar xf {ARCHIVE} && cd {TOP}",
         *(["cp -R project/. .. && rm -r project && ln -s .. project"] if project else []),
@@ -215,11 +216,10 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
         steps[1:] = ["splitbrain report run"]
     out.block("## To reproduce", steps)
     if project is not None:
-        out.line("Run this in the root of a fresh clone of", f"{project.name}, with the archive there.")
-        out.line("The replay builds it with", str(run.spec.get("build") or ""))
+        out.block("The replay builds the project with:", str(run.spec.get("build") or "").splitlines())
         if project.has_changes:
             out.line(
-                "The run had uncommitted changes,", "of which the archive has only those to its own files."
+                "The run had uncommitted changes.", "Only those to the files in the archive are included."
             )
     versions = f"Splitbrain {run.made_by.get('splitbrain', '')} and Python {run.made_by.get('python', '')}"
     out.line("The run was recorded with", f"{versions}.")
@@ -231,8 +231,10 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     programs = list(archive.files.programs)
     if run.traits.has_containers:
         programs.append("Docker")
-    programs += [Path(name).name for name in archive.programs if not (project and "/" in name)]
-    own = {path.name for path in archive.files.found}
+    programs += [name if project else Path(name).name for name in archive.programs]
+    if project is not None:  # Its build makes the programs that have paths.
+        programs = [name for name in programs if "/" not in name]
+    own = {"env", *(path.name for path in archive.files.found)}
     out.line("- Install on the PATH:", ", ".join(name for name in dict.fromkeys(programs) if name not in own))
     out.line("- Pull these images, or build them first if they are local:", ", ".join(archive.files.images))
     for place, variables in archive.files_to_fill.items():

@@ -31,6 +31,7 @@ lazy from harness.storage.fingerprints import note_secrets
 lazy from harness.storage.local_secrets import local_secrets
 
 DEFAULT_STORE = "store"
+OTHER_STORE = "splitbrain-store"
 RUN_FILE = "run.yaml"
 RESULTS_FILE = "results.json"
 NEEDS_FILE = "needs.json"
@@ -115,7 +116,16 @@ def default_root() -> Path:
     if named := os.environ.get("SPLITBRAIN_STORE"):
         return user_directory() / named if user_directory() != Path.cwd() else Path(named)
     root = find_root()
-    return Path(DEFAULT_STORE) if root is None else short_path(root / DEFAULT_STORE)
+    return Path(DEFAULT_STORE) if root is None else short_path(store_of_project(root))
+
+
+def store_of_project(root: Path) -> Path:
+    """Return the default store of the project in ``root``. Many projects have a ``store/`` of their own."""
+    usual, other = root / DEFAULT_STORE, root / OTHER_STORE
+    with suppress(OSError):  # Opening the store reports that.
+        if other.is_dir() or (usual.exists() and foreign_entry(usual) is not None):
+            return other
+    return usual
 
 
 def short_path(path: Path) -> Path:

@@ -86,6 +86,15 @@ def test_commands_work_in_any_directory_of_the_project(call, root, monkeypatch):
     assert call("replay", "latest").code == 0
 
 
+def test_a_project_s_own_store_directory_is_left_alone(call, root):
+    write(root, RAFT)
+    (root / "store").mkdir()
+    (root / "store/store.go").write_text("package store")
+    assert [call(*command).code for command in (["init"], ["test"], ["replay", "latest"])] == [0, 0, 0]
+    assert [file.name for file in (root / "store").iterdir()] == ["store.go"]
+    assert "splitbrain-store/known" in (root / ".github/workflows/splitbrain-hunt.yaml").read_text()
+
+
 def test_a_stored_run_is_complete_without_the_file(call, root):
     write(root, RAFT)
     call("test")
