@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from harness.planning.project_root import repository_around
 from harness.storage.store import slug
 
 WORKFLOWS = ".github/workflows/"
@@ -16,7 +17,7 @@ ACTION_PATH = re.compile(r"(?<=path: )\S+/known|(?<=-version-file: )\S+")
 def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[str, str]:
     """Return the files for ``directory``, with their workflows in the repository's root, where GitHub reads them."""
     project = directory.resolve()
-    root = next((one for one in (project, *project.parents) if (one / ".git").exists()), project)
+    root = repository_around(project) or project
     inside = project.relative_to(root)
     placed = {}
     for path, content in files.items():

@@ -22,12 +22,17 @@ def find_root() -> Path | None:
     """
     here = Path.cwd()
     directories = [here, *here.parents]
-    repository = next((one for one in directories if os.path.lexists(one / ".git")), None)
+    repository = repository_around(here)
     if repository is None:
         directories = [one for one in directories if one == here or not one.stat().st_mode & stat.S_IWOTH]
     else:
         directories = [one for one in directories if one.is_relative_to(repository)]
     return next((one for one in directories if os.path.lexists(one / PROJECT_FILE)), None)
+
+
+def repository_around(directory: Path) -> Path | None:
+    """Return the root of the git repository that contains an absolute path. This does not run git."""
+    return next((one for one in (directory, *directory.parents) if os.path.lexists(one / ".git")), None)
 
 
 @contextmanager

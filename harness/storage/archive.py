@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from harness.planning.project_root import repository_around
 from harness.planning.spec import RunSpec
 from harness.storage import logs, project_commit, project_programs
 from harness.storage.launch import read_launches
@@ -88,7 +89,7 @@ class Archive:
         places += [here] if is_used or is_needed else []
         self._root = Path(os.path.commonpath(places or [here]))
         if self.project is not None:
-            self._root = next((one for one in (here, *here.parents) if (one / ".git").exists()), self._root)
+            self._root = repository_around(here) or self._root
         elif project_programs.needs_sources(run):
             self.notes.append(
                 "The run has no commit, so copy the rest of the project into project/ yourself."

@@ -14,6 +14,7 @@ import msgspec
 from harness.errors import UsageError
 from harness.planning import versions, working_build
 from harness.planning.cache import cache_directory
+from harness.planning.project_root import repository_around
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
 
@@ -92,7 +93,7 @@ def _of_version(version: str, here: Path) -> ProjectCommit | None:
 
 
 def _of_working_tree(here: Path) -> ProjectCommit | None:
-    root = next((one for one in (here, *here.parents) if os.path.lexists(one / ".git")), None)
+    root = repository_around(here)
     if root is None:
         return None
     try:
