@@ -32,7 +32,6 @@ with own_packages():
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.calibration.single_run import plan_of
     from harness.campaigns.output.html_report import campaign_report
-    from harness.campaigns.results.workload_totals import WorkloadTotals, overall
     from harness.checking.check import checked
     from harness.checking.request import Request
     from harness.checking.verdicts import result_lines
@@ -40,6 +39,8 @@ with own_packages():
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signatures, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
+    from harness.executing.entries.workload_totals import WorkloadTotals, overall
+    from harness.inspecting import inspection
     from harness.planning import project as projects
     from harness.planning.fields import HUNT_FIELDS, resolve, resolve_base
     from harness.planning.functions import PARAMETERS
@@ -50,7 +51,6 @@ with own_packages():
     from harness.report import run_report
     from harness.running.replay import in_original_directory, load_spec
     from harness.running.run import execute
-    from harness.shrinking import inspection
     from harness.shrinking.experiments import experiment
     from harness.shrinking.regression import is_regression_run
     from harness.shrinking.search import report_with_messages

@@ -18,9 +18,10 @@ import pytest
 
 import pytest_splitbrain
 from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.defining.campaign import Campaign, Group, Limits
+from harness.campaigns.defining.campaign import Campaign, Group
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
+from harness.executing.planned_run import Limits
 from harness.live.remote import packages as shipped
 from harness.planning.run_options import OPTIONS
 from harness.planning.spec import RunSpec
@@ -70,13 +71,13 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/doctor",
         "harness/gating",
         "harness/hunting",
-        "harness/campaigns/executing/jobs.py",
-        "harness/campaigns/executing/time_and_memory_limits.py",
+        "harness/executing/jobs.py",
+        "harness/executing/time_and_memory_limits.py",
         "harness/campaigns/calibration/recovery_time.py",
         "harness/running/recording/resource_use.py",
-        "harness/campaigns/executing/shared_machine.py",
+        "harness/executing/shared_machine.py",
         "harness/campaigns/failures/shrink_failures.py",
-        "harness/campaigns/executing/cluster_concurrency.py",
+        "harness/executing/admission.py",
         "harness/campaigns/results/starvation.py",
         "harness/systems/embedded.py",
         "harness/systems/user_client.py",
@@ -127,7 +128,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "subprocess.Popen": (
         "harness/live",
-        "harness/campaigns/executing/worker_pool.py",
+        "harness/executing/worker_pool.py",
         "harness/gating/versions/builds.py",
         "harness/systems/mcp_host.py",
         "harness/vm",
@@ -266,7 +267,7 @@ def test_nothing_decides_by_address_or_hash() -> None:
         "gating/simulated/measuring/work_counter.py",
         "raft/invariants/copies.py",
         "sim/state_changes.py",
-        "shrinking/whole_state.py",
+        "inspecting/whole_state.py",
     )
     found = [
         f"{path}:{line}: {name}()"

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from harness.campaigns.criteria.conclusion import StoredGate
 from harness.campaigns.criteria.pass_criteria import Gate, judge
-from harness.campaigns.results.journal_entry import Entry
 from harness.diagnosis.case import of_run
 from harness.diagnosis.severity import signatures
+from harness.executing.entries.journal_entry import Entry
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.shrinking.experiments import BUDGET_VARIABLE

@@ -13,8 +13,8 @@ from typing import NamedTuple, cast
 
 import numpy as np
 
-from harness.campaigns.executing.shared_machine import SharedMachine
 from harness.errors import VERDICT_CODES
+from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer
 from harness.gating.attribution import FailureCase
 from harness.gating.real.executing.runs import RealRun, Runs

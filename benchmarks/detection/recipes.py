@@ -22,8 +22,8 @@ from itertools import count
 from pathlib import Path
 
 from benchmarks.earlier import ROOT
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.preparing.preparation import prepare
 from harness.hunting.recipes import long_runs
 from harness.hunting.recipes.rare_behaviours import Corpus

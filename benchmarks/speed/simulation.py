@@ -33,8 +33,8 @@ from statistics import median
 import msgspec
 
 from benchmarks.earlier import ROOT, checkout
-from harness.campaigns.executing.time_and_memory_limits import resident_mb
 from harness.campaigns.results.hunt_coverage import ShortRuns
+from harness.executing.time_and_memory_limits import resident_mb
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.search_space.space import SearchSpace, search_space
 from harness.hunting.simulating.execute_short_runs import batch

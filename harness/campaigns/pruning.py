@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.campaigns.criteria.conclusion import StoredGate
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.storage.gate_origin import GATES
 from harness.storage.json_file import read_json
 from harness.storage.marker import is_own_link

@@ -26,28 +26,8 @@ from harness.campaigns.calibration.recovery_time import Recoveries
 from harness.campaigns.criteria.conclusion import StoredGate
 from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.criteria.pass_criteria import Judgement, judge
-from harness.campaigns.defining.campaign import CLUSTERS_MAX, Campaign, Keep, Planned, baselines, digest
+from harness.campaigns.defining.campaign import Campaign, baselines, digest
 from harness.campaigns.defining.matrix_labels import program_names
-from harness.campaigns.executing import doubtful_runs
-from harness.campaigns.executing.cluster_concurrency import SideBySide, is_doubtful, most_clusters, saturates
-from harness.campaigns.executing.doubtful_runs import DoubtfulRun
-from harness.campaigns.executing.failed_starts import FailedStarts
-from harness.campaigns.executing.jobs import (
-    Batch,
-    Job,
-    JobError,
-    RemoteOrLocalPool,
-    WorkerPool,
-    attempt,
-    blank,
-    heartbeat,
-    results,
-    system_name,
-)
-from harness.campaigns.executing.run_queues import RunQueue, split_into_queues
-from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.executing.work_source import Summary, WorkSource
-from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.failures.distinct_failures import is_example
 from harness.campaigns.failures.known_failures import (
     FIRST_RERUN_NUMBER,
@@ -70,10 +50,32 @@ from harness.campaigns.results.journal import (
     read_trend,
     remove_incomplete_line,
 )
-from harness.campaigns.results.journal_entry import Entry, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.tested_code import CodeRecord
+from harness.campaigns.scheduling import doubtful_runs
+from harness.campaigns.scheduling.doubtful_runs import DoubtfulRun
+from harness.campaigns.scheduling.failed_starts import FailedStarts
+from harness.campaigns.scheduling.run_queues import RunQueue, split_into_queues
+from harness.campaigns.scheduling.work_source import Summary, WorkSource
 from harness.errors import HarnessError, UsageError
+from harness.executing.admission import SideBySide, most_clusters, saturates
+from harness.executing.entries.journal_entry import Entry, figures
+from harness.executing.entries.starved_failures import is_doubtful
+from harness.executing.jobs import (
+    Batch,
+    Job,
+    JobError,
+    RemoteOrLocalPool,
+    WorkerPool,
+    attempt,
+    blank,
+    heartbeat,
+    results,
+    system_name,
+)
+from harness.executing.planned_run import CLUSTERS_MAX, Keep, Planned
+from harness.executing.shared_machine import SharedMachine
+from harness.executing.worker_pool import LocalPool
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data

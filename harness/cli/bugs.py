@@ -14,13 +14,13 @@ from checkers import Record, create, merge
 from harness.campaigns.criteria.expected_bugs import Hunt, expected_failure_results
 from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.display import CampaignProgress
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.checker_choice import checkers_of
 from harness.checking.histories import load as load_history
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.cli.run import check_plan
 from harness.errors import OK, UsageError, nearest
+from harness.executing.entries.journal_entry import Entry
 from nodes.description import System
 from nodes.systems import SYSTEMS
 from splitbrain_io.columns import columns

@@ -9,11 +9,11 @@ from pathlib import Path
 from harness.campaigns.failures.shrink_failures import Minimized
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.display import surprising
-from harness.campaigns.results.journal_entry import Entry
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
 from harness.diagnosis.console import Room, title_of_secondary_failure
 from harness.errors import UsageError, one_line
+from harness.executing.entries.journal_entry import Entry
 from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrunk_directory

@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.defining.campaign import CLUSTERS_MAX
-from harness.campaigns.executing.jobs import WorkerPool
+from harness.executing.jobs import WorkerPool
+from harness.executing.planned_run import CLUSTERS_MAX
 lazy from harness.campaigns.dask.cluster import DaskCluster
 
 DaskOption = Annotated[

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 
-from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.runner import BASELINE
+from harness.executing.planned_run import Planned
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
 from splitbrain_io.columns import columns

@@ -42,7 +42,7 @@ from harness.storage.run_ids import run_id
 from harness.storage.store import RUN_FILE, Store, short_path
 from splitbrain_io.progress import say_progress
 lazy from harness.gating.versions.commit_builds import at_version
-lazy from harness.shrinking.inspection import activities, debug_step, record_steps
+lazy from harness.inspecting.inspection import activities, debug_step, record_steps
 
 TIMES_MAX = 1000
 

@@ -16,7 +16,7 @@ import typer
 
 from harness.campaigns.criteria.conclusion import Conclusion, verdict_of
 from harness.campaigns.criteria.pass_criteria import LIMITS, Judgement
-from harness.campaigns.defining.campaign import Campaign, Overrides, Planned, baselines, load, plan
+from harness.campaigns.defining.campaign import Campaign, Overrides, baselines, load, plan
 from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, plan_reruns, remember
 from harness.campaigns.failures.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.output.campaign_json import State
@@ -24,8 +24,6 @@ from harness.campaigns.output.display import COLOURS, CampaignProgress, show_res
 from harness.campaigns.output.fault_table import fault_table, matrix_tables
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.output.markdown_summary import effects_text, relocated
-from harness.campaigns.results.journal_entry import Figures, by_workload
-from harness.campaigns.results.workload_totals import workload_lines
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.verdicts import STYLES
 from harness.cli.browser import OpenOption, open_in_browser
@@ -57,6 +55,9 @@ from harness.cli.run_flags import one_of_envs
 from harness.cli.run_output import say_lines, say_report
 from harness.cli.shrink import progress_reporter
 from harness.errors import INVALID, UsageError, as_usage_error
+from harness.executing.entries.journal_entry import Figures, by_workload
+from harness.executing.entries.workload_totals import workload_lines
+from harness.executing.planned_run import Planned
 from harness.limitations import brief_lines, full_lines
 from harness.planning import project as projects
 from harness.planning.flags import Argument, arguments, command_line

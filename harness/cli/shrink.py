@@ -12,9 +12,9 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.executing.shrinking_pool import clusters_for
 from harness.campaigns.output.time_left import left_text
 from harness.campaigns.results.journal import read_journal
+from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say
 from harness.cli.gate_versions import with_gate_versions
@@ -22,13 +22,13 @@ from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
 from harness.diagnosis.console import Room, brief, run_headline
 from harness.errors import VERDICT_CODES, UsageError
+from harness.inspecting.inspection import record_steps
 from harness.planning import working_build
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import in_original_directory, load_spec
 from harness.shrinking.experiments import experiment
-from harness.shrinking.inspection import record_steps
 from harness.shrinking.real_search import RERUNS
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import as_played

@@ -30,6 +30,7 @@ lazy from harness.campaigns.calibration.single_run import plan_of
 lazy from harness.cli.latest import file_or_latest
 lazy from harness.cli.run_output import command_for, say_report, say_run
 lazy from harness.gating.versions.commit_builds import at_version
+lazy from harness.inspecting.inspection import record_steps, steps_max
 lazy from harness.live import slow_starts
 lazy from harness.planning.fields import Fields, resolve, split_names
 lazy from harness.planning.options import warn_of_unused
@@ -38,7 +39,6 @@ lazy from harness.planning.working_build import with_build
 lazy from harness.report import run_report
 lazy from harness.running import run as running
 lazy from harness.shrinking import experiments
-lazy from harness.shrinking.inspection import record_steps, steps_max
 lazy from harness.storage import node_data
 lazy from harness.systems.compose import jobs
 lazy from harness.user_input import in_words

@@ -13,10 +13,10 @@ import msgspec
 from harness.campaigns.pruning import PRUNED_FILE
 from harness.campaigns.results.duplicate_runs import without_repeats
 from harness.campaigns.results.journal import read_journal
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_state
 from harness.comparing.metrics import COSTS
 from harness.errors import UsageError, nearest
+from harness.executing.entries.journal_entry import Entry
 from harness.planning.spec import SECOND
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, Store
 from splitbrain_io.user_files import load_yaml

@@ -19,7 +19,6 @@ from harness.campaigns.defining.campaign import Campaign, Group, Overrides, load
 from harness.campaigns.output.display import CampaignProgress, run_line, show_table, surprising
 from harness.campaigns.output.fault_table import fault_table
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
 from harness.checking.verdicts import STYLES
 from harness.cli.common import console, open_store, say, say_error
@@ -28,9 +27,10 @@ from harness.cli.run import check_plan
 from harness.cli.shrink import progress_reporter
 from harness.diagnosis.console import run_headline
 from harness.errors import FAILED, INTERRUPTED, INVALID, OK, USAGE, HarnessError, UsageError, nearest
+from harness.executing.entries.journal_entry import Entry
+from harness.inspecting.inspection import STEPS_VARIABLE
 from harness.report import run_report
 from harness.running.replay import replay
-from harness.shrinking.inspection import STEPS_VARIABLE
 from harness.shrinking.search import shrink
 from harness.storage.store import Store
 from nodes.raft.bugs import BUGS

@@ -17,14 +17,14 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checkers import history
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.cluster_concurrency import SideBySide, most_clusters
-from harness.campaigns.executing.jobs import Job, JobError, attempt, results
-from harness.campaigns.executing.worker_pool import LocalPool
-from harness.campaigns.results.journal_entry import Entry
 from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
+from harness.executing.admission import SideBySide, most_clusters
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Job, JobError, attempt, results
+from harness.executing.planned_run import Planned
+from harness.executing.worker_pool import LocalPool
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.preparing import setup_mistakes

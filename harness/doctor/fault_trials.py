@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from harness.campaigns.executing.cluster_concurrency import is_doubtful
-from harness.campaigns.executing.jobs import JobError
-from harness.campaigns.results.journal_entry import Entry
 from harness.doctor.rows import Row, Status
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import is_doubtful
+from harness.executing.jobs import JobError
 from harness.gating.real.executing.runs import plain_run
 from harness.hunting.preparing.setup_mistakes import flag_to_skip, with_advice
 from harness.hunting.recipes.long_runs import drawn

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.campaigns.executing.cluster_concurrency import most_clusters
+from harness.executing.admission import most_clusters
 from harness.gating.real.asking.smoke_runs import FirstRuns
 from harness.gating.real.executing.runs import PAIR, Runs, Workers
 from harness.gating.real.failures.repetitions import Attribution

@@ -15,7 +15,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.campaigns.executing.worker_pool import LocalPool
+from harness.executing.worker_pool import LocalPool
 from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test

@@ -16,12 +16,12 @@ from harness.campaigns.failures.distinct_failures import distinct, first_unseen
 from harness.campaigns.output.display import announce
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
-from harness.campaigns.results.journal_entry import BRIEF_MAX, Entry, figures
-from harness.campaigns.results.verdict_counts import RunTally
-from harness.campaigns.results.workload_totals import overall, workload_lines
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
+from harness.executing.entries.journal_entry import BRIEF_MAX, Entry, figures
+from harness.executing.entries.verdict_counts import RunTally
+from harness.executing.entries.workload_totals import overall, workload_lines
 from harness.hunting.search_space.space import SearchSpace
 from harness.limitations import full_lines
 from splitbrain_io.console import detail

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from harness.campaigns.criteria.pass_criteria import Judgement
-from harness.campaigns.defining.campaign import Campaign, Limits
-from harness.campaigns.executing.jobs import WorkerPool
+from harness.campaigns.defining.campaign import Campaign
 from harness.campaigns.failures.known_failures import KnownFailure, first_of_each_kind, of_systems, remember
 from harness.campaigns.failures.shrink_failures import (
     CAMPAIGN_S,
@@ -28,6 +27,8 @@ from harness.campaigns.output.campaign_json import State
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.runner import CampaignRunner
 from harness.errors import UsageError
+from harness.executing.jobs import WorkerPool
+from harness.executing.planned_run import Limits
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import preparation
 from harness.hunting.scheduling.application_scheduler import ApplicationScheduler

@@ -16,9 +16,9 @@ import msgspec
 
 from harness.campaigns.criteria.conclusion import Result, StoredGate
 from harness.campaigns.results.journal import JOURNAL_FILE, decode_entry
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.recurrence import Recurrence
-from harness.campaigns.results.verdict_counts import RunTally
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.verdict_counts import RunTally
 from harness.serving.rows import Row, of_entry, of_folder
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, utc_now
 

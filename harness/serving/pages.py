@@ -13,8 +13,8 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from harness.campaigns.output.html_report import bars
-from harness.campaigns.results.verdict_counts import LABELS
 from harness.diagnosis import declared, prose
+from harness.executing.entries.verdict_counts import LABELS
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View
 from harness.serving.files import PAGE, is_ours

@@ -11,10 +11,10 @@ import msgspec
 import yaml
 
 from checkers.result import Result, Verdict
-from harness.campaigns.results.journal_entry import BRIEF_MAX, Entry
 from harness.diagnosis import declared
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signatures
+from harness.executing.entries.journal_entry import BRIEF_MAX, Entry
 from harness.storage.json_file import read_json
 from harness.storage.store import RESULTS_FILE, RUN_FILE
 from splitbrain_io import strict_yaml

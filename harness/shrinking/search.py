@@ -59,7 +59,7 @@ from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
 from splitbrain_loader.names import start_worker
-lazy from harness.shrinking.inspection import activities
+lazy from harness.inspecting.inspection import activities
 
 TRIES = 1_000
 SEEDS = 20

@@ -11,8 +11,8 @@ import msgspec
 import pytest
 
 from harness.campaigns.results import campaign_limitations
-from harness.campaigns.results.workload_totals import CheckedScope
 from harness.diagnosis import run_limitations
+from harness.executing.entries.workload_totals import CheckedScope
 from harness.gating.answers import Answer
 from harness.gating.output import reports, summary, terminal
 from harness.gating.results.decision import CORRECT, SLOWER, Decision, Section, agree_on_budget

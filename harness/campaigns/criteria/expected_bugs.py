@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 
 
 class Hunt(msgspec.Struct):

@@ -15,9 +15,9 @@ import msgspec
 from harness.campaigns.criteria.conclusion import MET, NOT_MET, Conclusion, conclude
 from harness.campaigns.criteria.expected_bugs import describe, expected_failure_results
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns
-from harness.campaigns.results.journal_entry import Entry, Figures, figures
 from harness.campaigns.results.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
+from harness.executing.entries.journal_entry import Entry, Figures, figures
 from harness.limitations import Effect, Kind, Limitation, having
 from splitbrain_io import english
 

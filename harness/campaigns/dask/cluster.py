@@ -24,9 +24,9 @@ lazy from distributed import KilledWorker
 
 from harness.campaigns.dask.execution import Copy, Files, execute, inside, needs_of, obstacle_to, write_files
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.executing.jobs import Batch, DiedError, Job, with_report
-from harness.campaigns.executing.worker_pool import Processes, cleaning_up
 from harness.errors import UsageError, one_line
+from harness.executing.jobs import Batch, DiedError, Job, with_report
+from harness.executing.worker_pool import Processes, cleaning_up
 from harness.live.leftovers import run_scratch
 from harness.planning.spec import RunSpec
 from harness.storage.provenance import made_by, own_files, program_files

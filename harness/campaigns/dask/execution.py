@@ -17,9 +17,9 @@ import msgspec
 
 from harness.campaigns.dask import variables
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.executing.jobs import Batch, Job, make_with_steps
 from harness.campaigns.failures.known_failures import families
 from harness.errors import UsageError
+from harness.executing.jobs import Batch, Job, make_with_steps
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

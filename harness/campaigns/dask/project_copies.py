@@ -30,10 +30,10 @@ from harness.campaigns.dask.execution import (
     write_files,
 )
 from harness.campaigns.dask.moved_paths import Moves, packed
-from harness.campaigns.defining.campaign import CLUSTERS_MAX
-from harness.campaigns.executing.jobs import TRIES, Batch, DiedError, Job, with_report
-from harness.campaigns.executing.worker_pool import LocalPool, warm_server
 from harness.errors import UsageError, one_line
+from harness.executing.jobs import TRIES, Batch, DiedError, Job, with_report
+from harness.executing.planned_run import CLUSTERS_MAX
+from harness.executing.worker_pool import LocalPool, warm_server
 from harness.planning import cache
 from harness.planning.spec import RunSpec
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from itertools import product
 from pathlib import Path
-from typing import Annotated, Any, Literal, get_args
+from typing import Annotated, Any, get_args
 
 import msgspec
 
@@ -16,6 +16,14 @@ from harness.campaigns.criteria.pass_criteria import LIMITS, Gate
 from harness.campaigns.defining.key_hints import check_keys
 from harness.campaigns.defining.matrix_labels import settings
 from harness.errors import UsageError, as_usage_error, nearest
+from harness.executing.planned_run import (
+    CLUSTERS_MAX,
+    Expect,
+    Keep,
+    Limits,
+    Planned,
+    without_faults,
+)
 from harness.planning.fields import Fields, resolve_with_system, with_lists
 from harness.planning.project import Project
 from harness.planning.random_settings import varied
@@ -29,13 +37,8 @@ from nemeses.fault import Fault, Trigger
 from nodes.description import no_tuning
 from splitbrain_io.user_files import load_yaml
 
-Expect = Literal["valid", "invalid"]
-Keep = Literal["failing", "all"]
-
 RUNS_MAX = 100_000
 """A campaign may have at most this many runs."""
-CLUSTERS_MAX = 64
-"""At most this many real clusters run at once."""
 SEED_MAX = 2**63 - 1
 REAL_BASELINE_S_MAX = 5.0
 """The workload of a baseline run on a real cluster lasts at most this many seconds."""
@@ -46,7 +49,6 @@ BUILT_IN_DIRECTORY = Path(__file__).parents[1] / "built_in"
 FIXED = ("format", "name", "seed")
 """A campaign assigns these fields of a RunSpec itself, so its file cannot set them."""
 
-Positive = Annotated[int, msgspec.Meta(gt=0)]
 Count = Annotated[int, msgspec.Meta(ge=1, le=RUNS_MAX)]
 Seed = Annotated[int, msgspec.Meta(ge=0, le=SEED_MAX)]
 Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$")]
@@ -57,13 +59,6 @@ class Seeds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     start: Seed = 1
     count: Count = 1
-
-
-class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Resource limits for one simulated run: wall-clock seconds, and growth of the process's memory in MB."""
-
-    real_s: Positive = 1800
-    memory_mb: Positive = 4096
 
 
 class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
@@ -126,26 +121,6 @@ class Overrides(msgspec.Struct, frozen=True, kw_only=True):
     seed: int | None = None
     time_limit: float | None = None
     groups: tuple[str, ...] = ()
-
-
-class Planned(msgspec.Struct, frozen=True):
-    """One run of a campaign's plan."""
-
-    number: int
-    """This is the run's index in the plan. Baselines and reruns of known failures have negative numbers."""
-    cell: int
-    """Runs of the same combination of matrix values have the same cell."""
-    group: str
-    expect: Expect
-    spec: RunSpec
-    signs: list[str] = []
-    """An expected failure counts as caught only if the cell's runs show these signatures (``checker:anomaly``)."""
-    setting: str = ""
-    """The run's cell differs from the other cells of the matrix in these settings."""
-    rows: dict[str, str] = {}
-    """The run belongs to these rows of the campaign's ``table``. Each row's label maps to its fault."""
-    recipe: str = ""
-    """If a hunt generated the run, this names the kind of run."""
 
 
 _TOP_KEYS = Campaign.__struct_fields__
@@ -522,14 +497,6 @@ def _check_table(campaign: Campaign, planned: Sequence[Planned], source: str) ->
             if (label, fault) not in used_rows:
                 hint = nearest(fault, injected)
                 raise UsageError(f"{source}: table: {label!r}: no run of this row injects {fault!r}{hint}")
-
-
-def has_faults(spec: RunSpec) -> bool:
-    return bool(spec.disturbances() or spec.upgrade_from)
-
-
-def without_faults(spec: RunSpec) -> RunSpec:
-    return msgspec.structs.replace(spec, nemesis=[], faults=[], heal="all", upgrade_from=None)
 
 
 def baselines(planned: Sequence[Planned]) -> list[RunSpec]:

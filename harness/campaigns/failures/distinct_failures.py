@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.results.journal_entry import Entry
 from harness.diagnosis.identity import Identity
+from harness.executing.entries.journal_entry import Entry
 
 
 class Distinct(NamedTuple):

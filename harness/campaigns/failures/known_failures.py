@@ -23,12 +23,12 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.failures.distinct_failures import Distinct, distinct
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.recurrence import Recurrence
 from harness.diagnosis.identity import Identity
 from harness.errors import UsageError, nearest
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.planned_run import Planned
 from harness.planning.guest import attempt
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import VERSION_FIELDS, RunSpec

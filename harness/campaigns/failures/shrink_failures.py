@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.executing.shrinking_pool import clusters_for
-from harness.campaigns.results.journal_entry import Entry
+from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.errors import HarnessError, UsageError
+from harness.executing.entries.journal_entry import Entry
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
 from harness.running.replay import load_spec

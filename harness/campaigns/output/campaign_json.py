@@ -10,8 +10,8 @@ from harness.campaigns.criteria.conclusion import StoredGate
 from harness.campaigns.criteria.expected_bugs import Hunt
 from harness.campaigns.results.earlier_campaigns import upgrade_entry, upgrade_tried
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.journal_entry import Entry, Figures
 from harness.campaigns.results.recurrence import Recurrence
+from harness.executing.entries.journal_entry import Entry, Figures
 
 
 class State(msgspec.Struct, kw_only=True):

@@ -12,15 +12,15 @@ from rich.style import Style
 from rich.table import Table
 from rich.text import Text
 
-from harness.campaigns.defining.campaign import Planned
 from harness.campaigns.failures.distinct_failures import first_unseen
 from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
 from harness.campaigns.output.fault_table import Cell, FaultTable
 from harness.campaigns.output.time_left import TimeLeft
-from harness.campaigns.results.journal_entry import Entry
-from harness.campaigns.results.verdict_counts import RunTally, Standing
 from harness.diagnosis import prose
 from harness.diagnosis.identity import Identity
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.verdict_counts import RunTally, Standing
+from harness.executing.planned_run import Planned
 from splitbrain_io.console import console, detail, is_verbose, say
 from splitbrain_io.printable import printable
 from splitbrain_io.progress import PREFIX, status_line

@@ -10,7 +10,7 @@ import msgspec
 from harness.campaigns.criteria.conclusion import Conclusion, Criterion
 from harness.campaigns.criteria.expected_bugs import Hunt, expected_failure_results
 from harness.campaigns.defining.campaign import is_variant_of
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from splitbrain_io.english import count, listing
 
 Tone = Literal["valid", "expected", "invalid", "unknown", "missed"]

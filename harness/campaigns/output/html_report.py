@@ -17,13 +17,14 @@ from harness.campaigns.criteria.expected_bugs import Hunt
 from harness.campaigns.failures.distinct_failures import Distinct, distinct
 from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.fault_table import default_table, fault_table
-from harness.campaigns.results import campaign_limitations, histograms
+from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
-from harness.campaigns.results.journal_entry import Entry, Figures, by_workload, figures
-from harness.campaigns.results.verdict_counts import LABELS, RunTally
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
+from harness.executing.entries import histograms
+from harness.executing.entries.journal_entry import Entry, Figures, by_workload, figures
+from harness.executing.entries.verdict_counts import LABELS, RunTally
 from harness.limitations import WEAKLY, Effect, having
 from harness.report import assets, run_report
 from harness.storage import shrunk

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from xml.etree.ElementTree import Element
 
 from harness.campaigns.criteria.pass_criteria import Judgement
-from harness.campaigns.results.journal_entry import Entry
 from harness.errors import OK
+from harness.executing.entries.journal_entry import Entry
 from splitbrain_io.junit import Outcome, case, document, suite
 
 

@@ -11,9 +11,9 @@ from urllib.parse import quote
 from harness.campaigns.criteria.conclusion import Conclusion
 from harness.campaigns.criteria.pass_criteria import Judgement
 from harness.campaigns.output.fault_table import Cell, fault_table
-from harness.campaigns.results.journal_entry import Entry, Figures, by_workload, figures
 from harness.campaigns.results.recurrence import Recurrence
-from harness.campaigns.results.workload_totals import workload_lines
+from harness.executing.entries.journal_entry import Entry, Figures, by_workload, figures
+from harness.executing.entries.workload_totals import workload_lines
 from splitbrain_io.printable import printable
 
 FAILURES_MAX = 20

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.planned_run import Planned
 
 SHOWN_FROM_S = 10
 

@@ -8,10 +8,10 @@ from checkers import labels, scope
 from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.runs.antithesis import never_held
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
-from harness.campaigns.results.journal_entry import CONTROL, Entry, by_workload
-from harness.campaigns.results.workload_totals import WorkloadTotals, overall
 from harness.diagnosis.repeated_lines import ERRORS_MAX, LoggedError
 from harness.diagnosis.run_limitations import of_logged_error
+from harness.executing.entries.journal_entry import CONTROL, Entry, by_workload
+from harness.executing.entries.workload_totals import WorkloadTotals, overall
 from harness.limitations import Effect, Kind, Limitation, having
 from harness.planning.traits import traits_of
 from splitbrain_io.english import count, listing

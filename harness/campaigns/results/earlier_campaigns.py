@@ -1,7 +1,7 @@
 """Upgrades the records of a campaign that an earlier release stored, as they are read."""
 
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.limitations import Kind, Limitation
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from harness.campaigns.results.starvation import Starvation
-from harness.campaigns.results.workload_totals import WorkloadTotals, add_totals
+from harness.executing.entries.workload_totals import WorkloadTotals, add_totals
 from harness.limitations import Limitation
 from splitbrain_io.english import count
 

@@ -13,7 +13,7 @@ from typing import Literal
 import msgspec
 
 from harness.campaigns.results.earlier_campaigns import upgrade_entry
-from harness.campaigns.results.journal_entry import Entry, Figures
+from harness.executing.entries.journal_entry import Entry, Figures
 from harness.storage.store import write_atomic
 
 JOURNAL_FILE = "runs.jsonl"

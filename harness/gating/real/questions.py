@@ -17,8 +17,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.campaigns.executing.cluster_concurrency import most_clusters
 from harness.errors import UsageError, as_usage_error, one_line
+from harness.executing.admission import most_clusters
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import change_coverage, costs, setup_check
 from harness.gating.real.asking.correctness import RealHunt

@@ -17,9 +17,9 @@ from checkers.runs.stats import error_code
 from harness.campaigns.calibration.failover_trial import FailoverTrial, Recovery
 from harness.campaigns.calibration.observed_failures import ObservedFailure
 from harness.campaigns.calibration.recovery_time import planned_s, trial_plan
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.run_summary import why as failure_in_words
 from harness.errors import UsageError, one_line
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.preparing import large_value_trial
 from harness.hunting.preparing.workload_trials import Trials, contained, try_on_one_cluster
 from harness.hunting.search_space.service_faults import aimed

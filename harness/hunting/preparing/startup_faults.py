@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import JobError
 from harness.campaigns.failures.known_failures import families
+from harness.executing.jobs import JobError
+from harness.executing.planned_run import Planned
 from harness.planning.spec import RunSpec
 
 

@@ -24,10 +24,10 @@ from checkers.record import Record
 from checkers.result import UNREADABLE, Result, merge
 from harness.campaigns.calibration.failover_trial import writers_in
 from harness.campaigns.calibration.observed_failures import ObservedFailure, last_logs
-from harness.campaigns.executing.cluster_concurrency import is_timing
 from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signatures, timing_signatures
 from harness.errors import HarnessError, UsageError, one_line
+from harness.executing.entries.starved_failures import is_timing
 from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.hunting.search_space.space import trial_nodes
 from harness.live import cut_off

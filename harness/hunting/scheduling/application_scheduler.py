@@ -11,11 +11,11 @@ from statistics import median
 
 from checkers.faults import faults
 from checkers.history import read
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.cluster_concurrency import RECENT
-from harness.campaigns.executing.jobs import Job
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.admission import RECENT
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Job
+from harness.executing.planned_run import Planned
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.real.service_runs import grouped, service_run

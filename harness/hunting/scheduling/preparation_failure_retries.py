@@ -13,9 +13,9 @@ from checkers.history import read
 from checkers.liveness.service import Ending, Service
 from checkers.operations import operations
 from harness.campaigns.calibration.observed_failures import ObservedFailure
-from harness.campaigns.executing.cluster_concurrency import is_timing
-from harness.campaigns.results.journal_entry import Entry
 from harness.diagnosis.severity import worst_first
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import is_timing
 from harness.planning.plan import looked_up
 from harness.planning.spec import SECOND, RunSpec
 from harness.storage.store import slug

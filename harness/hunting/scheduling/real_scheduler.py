@@ -17,12 +17,12 @@ from statistics import median
 from msgspec.structs import replace
 
 from checkers.history import read
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.cluster_concurrency import RECENT, saturates
-from harness.campaigns.executing.jobs import Batch, Job, JobError
 from harness.campaigns.failures.known_failures import families
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.admission import RECENT, saturates
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Batch, Job, JobError
+from harness.executing.planned_run import Planned
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import large_value_trial
 from harness.hunting.preparing.preparation import Prepared, trial_lines

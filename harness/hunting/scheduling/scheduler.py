@@ -20,14 +20,15 @@ from msgspec.structs import replace
 
 from harness.campaigns.calibration.observed_failures import ObservedFailure
 from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.cluster_concurrency import SideBySide, is_spoiled, most_clusters
-from harness.campaigns.executing.jobs import Batch, Job, JobError
-from harness.campaigns.executing.work_source import Summary, WorkSource
 from harness.campaigns.failures.known_failures import families, settings
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.results.starvation import LoadAccount
+from harness.campaigns.scheduling.work_source import Summary, WorkSource
+from harness.executing.admission import SideBySide, most_clusters
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import is_spoiled
+from harness.executing.jobs import Batch, Job, JobError
+from harness.executing.planned_run import Planned
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated

@@ -12,10 +12,10 @@ from collections.abc import Collection, Iterator
 from functools import partial
 from pathlib import Path
 
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Batch, Job
+from harness.executing.planned_run import Planned
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import long_run

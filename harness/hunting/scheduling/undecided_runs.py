@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.limitations import Kind, Limitation
 from harness.running.recording.fault_statistics import FAULT_EFFECT_CHECKER
 

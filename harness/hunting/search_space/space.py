@@ -24,9 +24,9 @@ from harness.campaigns.calibration.recovery_time import (
     simulated,
 )
 from harness.campaigns.results.hunt_coverage import POINT_FAULTS, SHORT, ShortRuns, Tried, add_counts
-from harness.campaigns.results.journal_entry import Entry, by_workload
-from harness.campaigns.results.workload_totals import add_totals
 from harness.errors import UsageError
+from harness.executing.entries.journal_entry import Entry, by_workload
+from harness.executing.entries.workload_totals import add_totals
 from harness.hunting.search_space import missing_faults
 from harness.hunting.search_space.missing_faults import FaultObstacle
 from harness.limitations import Kind, Limitation

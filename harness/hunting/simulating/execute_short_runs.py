@@ -13,12 +13,12 @@ import msgspec
 from checkers.faults import PHASE, faults
 from checkers.history import Op
 from checkers.result import Result
-from harness.campaigns.defining.campaign import Limits
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, add_counts
-from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals, add_totals
 from harness.diagnosis.run_summary import why
 from harness.diagnosis.severity import signatures
+from harness.executing.entries.workload_totals import CheckedScope, WorkloadTotals, add_totals
+from harness.executing.planned_run import Limits
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.recipe import Draft, Generated, generate

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from checkers.liveness.startup import Startup
-from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals
+from harness.executing.entries.workload_totals import CheckedScope, WorkloadTotals
 from harness.gating.answers import Answer
 from harness.gating.output import reports
 from harness.gating.results.decision import CORRECT, Section

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.campaigns.results.journal_entry import Entry, FaultEffects
+from harness.executing.entries.journal_entry import Entry, FaultEffects
 
 
 def entry(number: int = 0, **fields: Any) -> Entry:

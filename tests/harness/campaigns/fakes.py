@@ -13,7 +13,7 @@ import pytest
 
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
-from harness.campaigns.executing.jobs import Batch, Job, attempt
+from harness.executing.jobs import Batch, Job, attempt
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import Use
 from harness.running.run import Outcome
@@ -79,9 +79,9 @@ class ThreadPool:
 def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
     """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
     monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.GAP_S", (0.0, 0.0))
-    monkeypatch.setattr("harness.campaigns.executing.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
-    monkeypatch.setattr("harness.campaigns.executing.jobs.write_report", lambda *_: None)
+    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.executing.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
+    monkeypatch.setattr("harness.executing.jobs.write_report", lambda *_: None)
 
 
 def is_alone() -> bool:

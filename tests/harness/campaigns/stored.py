@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from harness.campaigns.criteria.pass_criteria import Gate, judge
-from harness.campaigns.results.journal_entry import Entry, figures
+from harness.executing.entries.journal_entry import Entry, figures
 
 CAUGHT = {"expect": "invalid", "verdict": "invalid", "caught": True, "cell": 9}
 

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.defining.campaign import Overrides, Planned, baselines, digest, load, plan, ready
+from harness.campaigns.defining.campaign import Overrides, baselines, digest, load, plan, ready
 from harness.errors import UsageError
+from harness.executing.planned_run import Planned
 from tests.command_line import Call, refused
 
 

@@ -11,8 +11,8 @@ import pytest
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.output.markdown_summary import relocated, summary
-from harness.campaigns.results.journal_entry import Figures, figures
 from harness.cli.test import progress_text
+from harness.executing.entries.journal_entry import Figures, figures
 from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.stored import CAUGHT, store
 from tests.text import mentions

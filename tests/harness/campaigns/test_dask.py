@@ -15,12 +15,12 @@ import pytest
 
 from harness.campaigns.dask import cluster as dask_cluster
 from harness.campaigns.dask import variables
-from harness.campaigns.executing.jobs import Batch, RemoteOrLocalPool, results
-from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.results.journal import read_journal
 from harness.campaigns.runner import read_state
 from harness.errors import UsageError
+from harness.executing.jobs import Batch, RemoteOrLocalPool, results
+from harness.executing.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
@@ -200,7 +200,7 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
     with dask_cluster.DaskCluster(cluster.scheduler_address) as remote, LocalPool(1) as local:
         answers = iter([{"tcp://127.0.0.2:1": True}] * 2)
         monkeypatch.setattr(remote, "_abilities", lambda _: next(answers, {}))
-        monkeypatch.setattr("harness.campaigns.executing.jobs.PATIENCE_S", 0.05)
+        monkeypatch.setattr("harness.executing.jobs.PATIENCE_S", 0.05)
         outcomes = results(RemoteOrLocalPool(remote, local), lambda: jobs.pop() if jobs else None)
         assert [outcome for _, outcome in outcomes] == ["done"]
 

@@ -12,7 +12,7 @@ from rich.console import Console
 
 from harness.campaigns.output.display import CampaignProgress, show_table
 from harness.campaigns.output.fault_table import Cell, Column, FaultTable
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from splitbrain_io.console import verbosity
 
 

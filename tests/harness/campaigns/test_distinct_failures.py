@@ -10,13 +10,6 @@ from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
 from harness.campaigns.criteria.pass_criteria import Gate, judge
-from harness.campaigns.executing.cluster_concurrency import (
-    add_outages,
-    is_doubtful,
-    outlasts_slowdown,
-    separate_failures,
-)
-from harness.campaigns.executing.run_entry import fill_entry
 from harness.campaigns.failures.distinct_failures import distinct, first_unseen, is_example
 from harness.campaigns.failures.known_failures import (
     Known,
@@ -27,6 +20,13 @@ from harness.campaigns.failures.known_failures import (
     remember,
 )
 from harness.diagnosis.identity import TEXT_MAX, Identity, identities
+from harness.executing.entries.run_entry import fill_entry
+from harness.executing.entries.starved_failures import (
+    add_outages,
+    is_doubtful,
+    outlasts_slowdown,
+    separate_failures,
+)
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import Use
 from harness.running.verdict.durability_hints import with_durability_assumptions

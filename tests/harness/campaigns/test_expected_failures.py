@@ -8,9 +8,9 @@ import pytest
 
 from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.fault_table import fault_table
-from harness.campaigns.results.journal_entry import CONTROL
 from harness.campaigns.runner import read_state
 from harness.errors import UsageError
+from harness.executing.entries.journal_entry import CONTROL
 from tests.harness.campaigns.fakes import install
 from tests.text import mentions
 

@@ -12,10 +12,10 @@ from harness.campaigns.criteria.pass_criteria import Gate, Judgement, judge
 from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.fault_table import Cell, fault_table
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results.journal_entry import Entry, FaultEffects
 from harness.campaigns.runner import read_state
 from harness.demos import cluster as demo
 from harness.errors import INVALID, OK, UNKNOWN
+from harness.executing.entries.journal_entry import Entry, FaultEffects
 from tests.command_line import Call, refused
 from tests.docs import pages
 from tests.harness.campaigns.entries import entry

@@ -10,10 +10,10 @@ import pytest
 from harness.campaigns.defining.campaign import Campaign, Overrides, load, plan
 from harness.campaigns.output.fault_table import default_table
 from harness.campaigns.output.time_left import TimeLeft
-from harness.campaigns.results import histograms
-from harness.campaigns.results.journal_entry import FaultEffects
 from harness.campaigns.runner import read_state
 from harness.cli.run import check_plan
+from harness.executing.entries import histograms
+from harness.executing.entries.journal_entry import FaultEffects
 from harness.storage.run_ids import run_id
 from tests.command_line import refused
 from tests.harness.campaigns.entries import entry

@@ -13,8 +13,8 @@ from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.defining.campaign import load
 from harness.campaigns.output.display import run_line
-from harness.campaigns.results.journal_entry import Entry
 from harness.errors import UsageError
+from harness.executing.entries.journal_entry import Entry
 from tests.command_line import Call
 from tests.harness.campaigns.entries import entry
 from tests.text import mentions

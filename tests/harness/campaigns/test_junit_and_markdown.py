@@ -9,7 +9,7 @@ from checkers.result import Result
 from harness.campaigns.criteria.pass_criteria import Gate, judge
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
-from harness.campaigns.results.journal_entry import figures, recovery_s
+from harness.executing.entries.journal_entry import figures, recovery_s
 from tests.harness.campaigns.entries import entry
 
 NASTY = 'read "<5>" & \x00\x1b[31m | `x` \n\ufffe'

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.serving.rows import of_entry, of_folder
 
 CHECKER = """from splitbrain.checkers import *

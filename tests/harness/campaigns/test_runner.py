@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from checkers.result import Verdict
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.run_queues import split_into_queues
 from harness.campaigns.results.journal import read_journal
 from harness.campaigns.runner import read_state
+from harness.campaigns.scheduling.run_queues import split_into_queues
 from harness.errors import UsageError
+from harness.executing.planned_run import Planned
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
 from tests.harness.campaigns.fakes import install
@@ -92,9 +92,7 @@ def test_exit_codes(call: Call, monkeypatch: pytest.MonkeyPatch, verdicts: list[
 
 @pytest.mark.nightly
 def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        "harness.campaigns.executing.jobs.PATIENCE_S", 0.05
-    )  # a worker process takes longer to start
+    monkeypatch.setattr("harness.executing.jobs.PATIENCE_S", 0.05)  # a worker process takes longer to start
     monkeypatch.setattr("splitbrain_io.progress.PROGRESS_INTERVAL_S", 0)
     Path("c.yaml").write_text(
         "name: c\nbaseline: false\ndefaults: {time_limit: 1, rate: 30}\nseeds: {start: 1, count: 2}\n"

@@ -13,9 +13,10 @@ from unittest.mock import Mock
 import pytest
 
 from checkers.result import Verdict
-from harness.campaigns.defining.campaign import Campaign, Planned
-from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.campaigns.defining.campaign import Campaign
 from harness.campaigns.runner import CampaignRunner
+from harness.executing.planned_run import Planned
+from harness.executing.shared_machine import SharedMachine
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 from tests.harness.campaigns.fakes import install, side_by_side

@@ -13,11 +13,12 @@ import msgspec
 import pytest
 
 from checkers.result import Verdict
-from harness.campaigns.executing.cluster_concurrency import SideBySide, is_doubtful
-from harness.campaigns.executing.work_source import WorkSource
 from harness.campaigns.output.campaign_json import State
-from harness.campaigns.results.journal_entry import Entry
 from harness.campaigns.runner import read_state
+from harness.campaigns.scheduling.work_source import WorkSource
+from harness.executing.admission import SideBySide
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import is_doubtful
 from harness.live.errors import StartError
 from harness.live.remote.port import UnknownOutcomeError
 from harness.planning.spec import RunSpec
@@ -85,8 +86,8 @@ def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
 def test_the_number_follows_from_cpu_and_memory(
     monkeypatch: pytest.MonkeyPatch, use: Use, limit: int
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
     clusters = SideBySide(None, use)
     assert clusters.limit == limit
     assert [clusters.begin(name) > 0 for name in "ab"] == [False, True], "they do not start together"
@@ -98,8 +99,8 @@ def test_the_number_follows_from_cpu_and_memory(
 def test_only_other_work_makes_the_machine_count_as_busy(
     monkeypatch: pytest.MonkeyPatch, is_saturating: bool, limit: int
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
     clusters = SideBySide(None, Use(10, 0.1, 100, idle=3.9))
     clusters.begin("load", is_saturating=is_saturating)
     clusters.begin("light")
@@ -123,8 +124,8 @@ def test_only_other_work_makes_the_machine_count_as_busy(
 def test_a_lone_saturating_run_does_not_count_as_a_need_for_cpu(
     monkeypatch, first_use, saturating, memory_mb, limit
 ):
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
     clusters = SideBySide(None, first_use)
     for name in "ab":
         clusters.begin(name, is_saturating=name in saturating)
@@ -136,8 +137,8 @@ def test_a_lone_saturating_run_does_not_count_as_a_need_for_cpu(
 def test_the_gates_other_runs_are_not_taken_for_other_work(
     monkeypatch: pytest.MonkeyPatch, guests: int, limit: int
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
     clusters = SideBySide(None)
     clusters.guests = guests
     clusters.begin("run")
@@ -146,8 +147,8 @@ def test_the_gates_other_runs_are_not_taken_for_other_work(
 
 
 def test_light_clusters_grow_in_number_as_their_runs_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.free_memory_mb", lambda: 8000)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
     light = Use(20, 0.2, 10)
     clusters, limits = SideBySide(None, light), []
     for _ in range(20):
@@ -158,14 +159,14 @@ def test_light_clusters_grow_in_number_as_their_runs_end(monkeypatch: pytest.Mon
 
 
 def test_a_start_that_mostly_waits_does_not_delay_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.time.monotonic", lambda: 100.0)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.time.monotonic", lambda: 100.0)
     clusters = SideBySide(None, Use(60, 2, 10), start_s=40.0)
     assert [clusters.begin(name) for name in "abc"] == [0.0, 1.0, 2.0]
 
 
 def test_large_clusters_are_fewer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
     assert [SideBySide(None, Use(10, 0.1, 1), nodes=nodes).limit for nodes in (1, 3, 6)] == [8, 8, 4]
 
 
@@ -206,8 +207,8 @@ def test_starvation_may_explain_an_unhealthy_service(starved: float, doubtful: b
 
 
 def test_clusters_that_start_slowly_start_one_per_cpu_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.time.monotonic", lambda: 100.0)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.time.monotonic", lambda: 100.0)
     clusters = SideBySide(4, start_s=40.0)
     assert [clusters.begin(name) for name in "abc"] == [0.0, 20.0, 40.0]
     assert clusters.wait_s() == 60.0
@@ -398,5 +399,5 @@ def test_a_users_checker_declares_what_starvation_explains(call, tmp_path, decla
 
 @pytest.mark.parametrize(("cpu_s", "displaced_s"), [(1, 0), (5, 0), (20, 30)])
 def test_a_heavy_run_takes_the_time_of_other_clusters(monkeypatch, cpu_s, displaced_s):
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
     assert SideBySide(4).displaced_s(Use(10, cpu_s, 100)) == displaced_s

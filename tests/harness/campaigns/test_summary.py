@@ -12,10 +12,10 @@ from harness.campaigns.failures.shrink_failures import Minimized
 from harness.campaigns.output.display import run_line
 from harness.campaigns.output.markdown_summary import summary
 from harness.campaigns.results.campaign_limitations import limitations
-from harness.campaigns.results.journal_entry import figures
 from harness.cli.campaign_output import say_failure
 from harness.cli.run import say_outcome, slow_python
 from harness.diagnosis.identity import identities
+from harness.executing.entries.journal_entry import figures
 from splitbrain_io.printable import printable
 from tests.harness.campaigns.entries import entry
 from tests.harness.diagnosis.real_runs import ERROR, lost_write_and_outage

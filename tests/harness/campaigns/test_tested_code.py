@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from harness.campaigns.dask import cluster
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing import jobs
 from harness.campaigns.results import tested_code
 from harness.campaigns.results.tested_code import TESTED_FILE, CodeRecord
 from harness.errors import UsageError
+from harness.executing import jobs
+from harness.executing.planned_run import Planned
 from harness.planning.spec import RunSpec
 from harness.storage.provenance import made_by
 from harness.storage.used_files import read_used

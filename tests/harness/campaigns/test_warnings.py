@@ -9,8 +9,8 @@ import pytest
 from checkers.liveness.availability import MOSTLY_DOWN
 from harness.campaigns.results.campaign_limitations import limitations
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, Tried
-from harness.campaigns.results.journal_entry import Entry
-from harness.campaigns.results.workload_totals import CheckedScope
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.workload_totals import CheckedScope
 from harness.limitations import Kind
 from harness.planning.long_fault import Remedy
 

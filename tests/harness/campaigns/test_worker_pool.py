@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import TRIES, DiedError, Job, JobError, blank, results
-from harness.campaigns.executing.worker_pool import Processes
+from harness.executing.jobs import TRIES, DiedError, Job, JobError, blank, results
+from harness.executing.planned_run import Planned
+from harness.executing.worker_pool import Processes
 from harness.planning.spec import RunSpec
 
 

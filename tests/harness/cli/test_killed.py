@@ -11,11 +11,11 @@ from tests.harness.live.processes.exits import all_gone
 SPIN = "import os; print(os.getpid(), flush=True)\nwhile True: pass"
 PROGRAMS = {
     "spawned worker": f"""
-from harness.campaigns.executing.worker_pool import Processes
+from harness.executing.worker_pool import Processes
 Processes().call(exec, {SPIN!r})
 """,
     "forked worker": f"""
-from harness.campaigns.executing.worker_pool import Processes, warm_server
+from harness.executing.worker_pool import Processes, warm_server
 Processes(warm_server()).call(exec, {SPIN!r})
 """,
     "shrinking worker": f"""

@@ -15,7 +15,7 @@ from checkers.collections.sets import SetFull
 from checkers.result import Result, Tolerated, not_checked
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.workload_totals import (
+from harness.executing.entries.workload_totals import (
     CheckedScope,
     WorkloadTotals,
     add_totals,

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from harness.campaigns.results.journal import Header
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from tests.harness.campaigns.entries import entry
 
 

@@ -14,9 +14,9 @@ from harness.diagnosis import prose, stand_ins
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import findings
 from harness.diagnosis.headline import headline
+from harness.inspecting.inspection import activities
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
-from harness.shrinking.inspection import activities
 from harness.storage import run_reader
 from harness.storage.messages_file import REPLY, read_messages
 from nodes.alterations import alteration

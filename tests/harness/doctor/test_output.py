@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from checkers.history import Op
-from harness.campaigns.executing.jobs import JobError
 from harness.doctor import checkup
+from harness.executing.jobs import JobError
 from harness.live.members.start_failures import error_lines
 from harness.running.verdict.client_mistakes import never_served
 from splitbrain_io.console import say

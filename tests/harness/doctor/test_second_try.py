@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.campaigns.executing import jobs
-from harness.campaigns.executing.jobs import JobError
 from harness.doctor import checkup
+from harness.executing import jobs
+from harness.executing.jobs import JobError
 from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
 

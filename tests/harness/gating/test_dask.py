@@ -17,8 +17,8 @@ from harness.campaigns.dask.cluster import DaskCluster
 from harness.campaigns.dask.execution import Copy
 from harness.campaigns.dask.moved_paths import Moves
 from harness.campaigns.dask.project_copies import Copies, CopyPool, Task
-from harness.campaigns.executing.jobs import Batch
 from harness.cli.init_templates import PROTOCOL
+from harness.executing.jobs import Batch
 from harness.planning.spec import RunSpec
 from tests.command_line import refused
 from tests.harness.gating import projects

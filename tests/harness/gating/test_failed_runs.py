@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.result import Tolerated
-from harness.campaigns.results.workload_totals import CheckedScope
+from harness.executing.entries.workload_totals import CheckedScope
 from harness.gating.answers import Answer, Finding, SourceRange, merge_by_cause
 from harness.gating.output import reports
 from harness.gating.real.asking import tolerated_events

@@ -25,10 +25,10 @@ from harness.gating.simulated.upgrades import deployment
 from harness.gating.versions import acceptance
 from harness.gating.versions.change import Change
 from harness.hunting.scheduling.scheduler import Bounds
+from harness.inspecting.inspection import STEPS_VARIABLE
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
-from harness.shrinking.inspection import STEPS_VARIABLE
 from harness.sim import hangs
 from harness.storage.steps_file import STEPS_FILE, read_steps
 from nodes.systems import SYSTEMS

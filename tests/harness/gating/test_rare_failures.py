@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from benchmarks.detection.attribution import FAULTS, SPEC
 from checkers.result import Anomaly, Result
-from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.results.journal_entry import FaultEffects
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.repeated_lines import repeated_lines
+from harness.executing.entries.journal_entry import FaultEffects
+from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer
 from harness.gating.attribution import BASE, CHANGE, ROUNDS_TO_CLEAR
 from harness.gating.real.executing import runs as real_runs

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.results.journal_entry import FaultEffects
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
+from harness.executing.entries.journal_entry import FaultEffects
+from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import BASE, CHANGE
 from harness.gating.output import reports

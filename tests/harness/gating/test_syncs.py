@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from harness.campaigns.results.journal_entry import FaultEffects
+from harness.executing.entries.journal_entry import FaultEffects
 from harness.gating.answers import Answer, Finding
 from harness.gating.output import summary, terminal
 from harness.gating.real.asking import removed_syncs

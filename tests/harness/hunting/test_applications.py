@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 from rich.console import Console
 
-from harness.campaigns.executing.jobs import Job, blank
+from harness.executing.jobs import Job, blank
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.real.service_runs import CALLS_MAX, grouped, service_run

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.results.journal_entry import FaultEffects
 from harness.campaigns.runner import read_state
+from harness.executing.entries.journal_entry import FaultEffects
 from harness.hunting.recipes.real import sweeps
 from harness.hunting.search_space.space import search_space, tried
 from harness.hunting.search_space.workload_ranking import favored

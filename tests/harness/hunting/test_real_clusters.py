@@ -75,7 +75,7 @@ def test_clients_wait_longer_for_a_system_that_was_slow_in_its_trial(
 def test_a_hunt_gives_the_whole_reason_for_unknown_verdicts(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.results.journal_entry.BRIEF_MAX", 20)
+    monkeypatch.setattr("harness.executing.entries.journal_entry.BRIEF_MAX", 20)
     install(monkeypatch, lambda _: "unknown")
     _, out = hunted(call, monkeypatch, "--runs", "1", "--clusters", "1")
     assert any(mentions(line, "unknown, such as", "because") for line in out.splitlines()), out

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.campaigns.executing import run_entry
-from harness.campaigns.executing.cluster_concurrency import RECENT, SideBySide
 from harness.campaigns.results import starvation
+from harness.executing.admission import RECENT, SideBySide
+from harness.executing.entries import run_entry
 from harness.hunting.scheduling.scheduler import Scheduler
 from harness.running.recording.resource_use import Use
 from tests.harness.campaigns.fakes import install, is_alone, side_by_side
@@ -81,7 +81,7 @@ def test_other_programs_are_not_blamed_for_the_load_of_containers(monkeypatch):
 
 
 def test_the_number_of_clusters_follows_the_runs_that_get_a_verdict(monkeypatch):
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.cores", lambda: 1.0)
+    monkeypatch.setattr("harness.executing.admission.cores", lambda: 1.0)
     clusters = SideBySide(None, Use(10, 0.1, 1))
     limits = []
     for spoiled in [True] * 4 + [False] * RECENT:

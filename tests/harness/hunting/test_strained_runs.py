@@ -10,11 +10,11 @@ from harness.hunting.recipes.recipe import Draft, Recipe, generate
 from harness.hunting.recipes.simulated.recipe_chances import RECIPES
 from harness.hunting.recipes.simulated.short_runs import usual_short_run
 from harness.hunting.search_space.space import never_generated, search_space
+from harness.inspecting.inspection import activities
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
-from harness.shrinking.inspection import activities
 from nodes.bft.transfers import LARGE_BYTES, SLOWDOWN_MAX, Transfers
 from tests.sample_size import sized
 

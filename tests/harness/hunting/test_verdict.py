@@ -12,8 +12,8 @@ import pytest
 from msgspec.structs import replace
 
 import splitbrain
-from harness.campaigns.executing.time_and_memory_limits import SpentError
 from harness.cli import hunt
+from harness.executing.time_and_memory_limits import SpentError
 from harness.hunting.preparing import preparation
 from harness.hunting.preparing.workload_trials import Trials
 from harness.hunting.scheduling import scheduler, simulated_scheduler

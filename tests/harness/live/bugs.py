@@ -8,7 +8,8 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.defining.campaign import Overrides, Planned, load, plan
+from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.executing.planned_run import Planned
 from harness.running.run import execute
 
 CAMPAIGN = Path("live-bugs")

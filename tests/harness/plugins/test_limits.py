@@ -11,10 +11,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaigns.defining.campaign import Limits, Overrides, load, plan
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
+from harness.campaigns.defining.campaign import Overrides, load, plan
 from harness.campaigns.output.display import CampaignProgress
 from harness.campaigns.runner import CampaignRunner
+from harness.executing.planned_run import Limits
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.storage.store import Store
 from nodes.raft.system import SYSTEM as RAFT
 from nodes.systems import SYSTEMS
@@ -98,7 +99,7 @@ def test_limits_hold_without_a_timer_signal(monkeypatch):
     monkeypatch.delattr(signal, "setitimer")
     monkeypatch.setattr("harness.alarms.LOOK_S", 0.01)
     monkeypatch.setattr(
-        "harness.campaigns.executing.time_and_memory_limits.resident_mb", itertools.count(step=10).__next__
+        "harness.executing.time_and_memory_limits.resident_mb", itertools.count(step=10).__next__
     )
 
     def wait():

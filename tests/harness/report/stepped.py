@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from harness.inspecting.inspection import STEPS_VARIABLE, record_steps
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.run import execute
-from harness.shrinking.inspection import STEPS_VARIABLE, record_steps
 from nemeses.fault import Fault
 from nemeses.steps import Step
 

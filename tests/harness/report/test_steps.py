@@ -11,14 +11,14 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.jobs import Job, attempt
 from harness.diagnosis.sequence.arrows import Arrows
 from harness.diagnosis.sequence.graph import Graph, causal_past
+from harness.executing.jobs import Job, attempt
+from harness.executing.planned_run import Planned
+from harness.inspecting import inspection
+from harness.inspecting.call_log import REPEATS_MAX, logging_calls
+from harness.inspecting.whole_state import ITEMS_MAX, OUTBOX, whole_state
 from harness.report import diagram, run_report
-from harness.shrinking import inspection
-from harness.shrinking.call_log import REPEATS_MAX, logging_calls
-from harness.shrinking.whole_state import ITEMS_MAX, OUTBOX, whole_state
 from harness.storage.messages_file import MESSAGES_FILE, Activity
 from harness.storage.steps_file import STEPS_FILE, Step, Steps, encoded, read_steps
 from nemeses.family import HONESTY

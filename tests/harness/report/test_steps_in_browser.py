@@ -6,8 +6,8 @@ import shutil
 
 import pytest
 
+from harness.inspecting.inspection import STEPS_VARIABLE, record_blame
 from harness.report import run_report
-from harness.shrinking.inspection import STEPS_VARIABLE, record_blame
 from harness.storage.steps_file import Blame, read_steps, write_steps
 from tests.harness.report import chromium, stepped
 from tests.harness.report.chromium import OVERFLOWING, quiet

@@ -6,8 +6,8 @@ import itertools
 
 import pytest
 
-from harness.campaigns.executing.jobs import attempt, standalone_job
-from harness.campaigns.executing.time_and_memory_limits import SpentError
+from harness.executing.jobs import attempt, standalone_job
+from harness.executing.time_and_memory_limits import SpentError
 from harness.live.cut_off import CutOffError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

@@ -9,7 +9,7 @@ import pytest
 import splitbrain
 from checkers.runs.antithesis import check_run
 from harness.campaigns.results.campaign_limitations import limitations
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.live.containers.base import BASE
 from harness.live.third_party.sdk_output import FILE, SdkOutput
 from tests.harness.live.engines import held_engine

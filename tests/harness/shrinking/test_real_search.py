@@ -15,7 +15,7 @@ import pytest
 from checkers.declarations import AnomalyType
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
-from harness.campaigns.executing.shrinking_pool import clusters_for
+from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.cli.shrink import budget_hint, budget_warning
 from harness.diagnosis.identity import TOTAL_OUTAGE
 from harness.errors import UsageError
@@ -223,8 +223,8 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
             time.sleep(0.01)
         return at("sync 2")(spec)
 
-    monkeypatch.setattr("harness.campaigns.executing.shrinking_pool.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.LocalPool", ThreadPool)
+    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
     system = Lossy(monkeypatch, tmp_path, cause)
     best, _ = system.shrunk(SWEEP[:4], jobs=4)
     assert best is not None
@@ -237,9 +237,9 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
 def test_overload_casts_doubt_on_a_users_timing_anomaly(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, *, timing: bool
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.executing.shrinking_pool.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.campaigns.executing.shrinking_pool.is_overloaded", lambda _: True)
-    monkeypatch.setattr("harness.campaigns.executing.cluster_concurrency.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.LocalPool", ThreadPool)
+    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.is_overloaded", lambda _: True)
+    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
     system = Lossy(monkeypatch, tmp_path, at("sync 1"))
     system.checker, system.types = "mine", [AnomalyType("G0-process", "late", timing=timing)]
     assert system.shrunk(SWEEP[:2], jobs=2)[1].starved is timing

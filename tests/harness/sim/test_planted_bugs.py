@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.defining.campaign import Overrides, Planned, load, plan
+from harness.campaigns.defining.campaign import Overrides, load, plan
+from harness.executing.planned_run import Planned
 from harness.hunting.search_space.space import search_space
 from harness.hunting.simulating.execute_short_runs import batch
 from harness.planning.plan import make_plan

@@ -12,10 +12,10 @@ from threading import Event
 from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.campaigns.defining.campaign import Limits
-from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.output.html_report import campaign_report
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Batch, Job
+from harness.executing.planned_run import Limits
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs

@@ -21,14 +21,13 @@ from checkers.result import Result
 from checkers.runs.fault_effect import FaultEffect
 from checkers.runs.stats import Stats
 from harness.campaigns.dask.project_copies import CopyPool, Task
-from harness.campaigns.executing.cluster_concurrency import (
-    GAP_S,
-    SideBySide,
-    is_doubtful,
-    outlasts_slowdown,
-    saturates,
-)
-from harness.campaigns.executing.jobs import (
+from harness.comparing.sides import figures_of
+from harness.diagnosis.repeated_lines import repeated_lines
+from harness.errors import UsageError
+from harness.executing.admission import GAP_S, SideBySide, saturates
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import is_doubtful, outlasts_slowdown
+from harness.executing.jobs import (
     Batch,
     Job,
     JobError,
@@ -37,12 +36,8 @@ from harness.campaigns.executing.jobs import (
     standalone_job,
     with_report,
 )
-from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.executing.worker_pool import LocalPool, warm_server
-from harness.campaigns.results.journal_entry import Entry
-from harness.comparing.sides import figures_of
-from harness.diagnosis.repeated_lines import repeated_lines
-from harness.errors import UsageError
+from harness.executing.shared_machine import SharedMachine
+from harness.executing.worker_pool import LocalPool, warm_server
 from harness.gating.attribution import ObservedRun
 from harness.gating.real.executing.client_files import observed
 from harness.hunting.search_space.space import SearchSpace, trial_nodes

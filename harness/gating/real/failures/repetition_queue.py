@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from threading import Condition, get_ident
 
-from harness.campaigns.executing.shared_machine import SharedMachine
+from harness.executing.shared_machine import SharedMachine
 from harness.gating.attribution import ObservedRun, RoundTally
 
 FAINT_LEAD = 0.25

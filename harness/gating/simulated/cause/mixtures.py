@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.defining.campaign import Limits
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
+from harness.executing.planned_run import Limits
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.simulated.cause.hunks import Hunk, SplitChange
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

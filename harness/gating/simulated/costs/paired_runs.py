@@ -9,11 +9,11 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.executing.jobs import JobError
 from harness.comparing import sentences
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_THE_GATE, RESOURCES, Metric
 from harness.comparing.sequential import LOOKS, Pair
+from harness.executing.jobs import JobError
 from harness.gating.answers import SourceRange
 from harness.gating.simulated.costs.long_scenarios import Usage
 from harness.gating.simulated.measuring.scenarios import Key, Measurements

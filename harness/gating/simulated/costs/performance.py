@@ -18,14 +18,14 @@ from typing import Any
 from msgspec.inspect import DataclassType, Field, NamedTupleType, StructType, Type, TypedDictType, type_info
 from msgspec.structs import astuple, replace
 
-from harness.campaigns.defining.campaign import Limits
-from harness.campaigns.executing.jobs import Batch, JobError, results
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.comparing import sequential
 from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
+from harness.executing.jobs import Batch, JobError, results
+from harness.executing.planned_run import Limits
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.simulated.costs import paired_runs, resource_decision
 from harness.gating.simulated.costs.long_scenarios import long_setups, measure_pair

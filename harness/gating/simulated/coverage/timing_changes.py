@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.simulated.failures.repetitions import in_version
 from harness.hunting.recipes.simulated.short_runs import short_run
 from harness.hunting.search_space.space import SearchSpace

@@ -9,16 +9,16 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.defining.campaign import Limits
-from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER, of_systems, remember
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
 from harness.campaigns.results.journal import TREND_FILE
-from harness.campaigns.results.journal_entry import Entry
-from harness.campaigns.results.workload_totals import overall
 from harness.errors import HarnessError, UsageError
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.workload_totals import overall
+from harness.executing.jobs import Batch, Job
+from harness.executing.planned_run import Limits
 from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
 from harness.gating.attribution import OLD_FAILURES
 from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, finding_of_run
@@ -34,12 +34,12 @@ from harness.hunting.scheduling.scheduler import Bounds, Goal
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.hunting.search_space.varied_settings import open_settings
 from harness.hunting.simulating.execute_short_runs import ABORTED
+from harness.inspecting.inspection import record_blame, record_steps
 from harness.limitations import LESS_LOAD, SEED, Effect, Kind, Limitation, having
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
-from harness.shrinking.inspection import record_blame, record_steps
 from harness.shrinking.search import shrink
 from harness.storage.steps_file import Blame
 from harness.storage.store import Store, utc_now

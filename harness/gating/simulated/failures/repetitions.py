@@ -14,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.result import Result
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.errors import UsageError, one_line
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.attribution import ALONE, BASE, Experiment, FailureCase, ObservedRun, Round, RoundLimits
 from harness.hunting.simulating.execute_short_runs import LIMITS
 from harness.planning.plan import Plan, make_plan

@@ -15,9 +15,9 @@ from itertools import chain
 from msgspec.structs import replace
 
 from checkers.faults import PHASE
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
 from harness.diagnosis.severity import signatures
 from harness.errors import UsageError
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.simulated.failures.repetitions import in_version, signatures_of
 from harness.hunting.recipes.rare_behaviours import Corpus, Kind, Origin
 from harness.hunting.search_space.space import SearchSpace

@@ -9,11 +9,11 @@ from fnmatch import fnmatchcase
 from functools import partial
 from itertools import groupby
 
-from harness.campaigns.executing.jobs import Batch
-from harness.campaigns.executing.worker_pool import LocalPool
 from harness.campaigns.output.time_left import SHOWN_FROM_S, left_text
 from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.errors import UsageError
+from harness.executing.jobs import Batch
+from harness.executing.worker_pool import LocalPool
 from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
 from harness.gating.simulated.mutation.scheduling import MutantHunts
 from harness.gating.simulated.mutation.selection import Target, of_protocol

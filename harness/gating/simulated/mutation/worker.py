@@ -11,8 +11,8 @@ from contextlib import suppress
 import psutil
 
 from harness.alarms import repeating
-from harness.campaigns.executing.jobs import DiedError
-from harness.campaigns.executing.worker_pool import RunProcess
+from harness.executing.jobs import DiedError
+from harness.executing.worker_pool import RunProcess
 from harness.gating.simulated.mutation.search import Search
 
 LOOK_S = 0.05

@@ -14,9 +14,9 @@ from pathlib import Path
 import msgspec
 
 from checkers.replicas.compatibility import MESSAGE, RECORD
-from harness.campaigns.executing.jobs import DiedError, JobError, attempt, standalone_job
-from harness.campaigns.executing.worker_pool import LocalPool
 from harness.errors import one_line
+from harness.executing.jobs import DiedError, JobError, attempt, standalone_job
+from harness.executing.worker_pool import LocalPool
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import CHANGE, OLD_FAILURES, FailureCase, Origin
 from harness.gating.results.failed_runs import finding_of_run

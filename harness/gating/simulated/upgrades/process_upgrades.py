@@ -23,10 +23,10 @@ from msgspec.structs import replace
 from checkers.errors import ErrorKind, classify
 from checkers.faults import faults
 from checkers.history import read
-from harness.campaigns.executing.jobs import Job, JobError, results_by_name, standalone_job
-from harness.campaigns.executing.worker_pool import LocalPool
-from harness.campaigns.results.journal_entry import Entry
 from harness.errors import one_line
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Job, JobError, results_by_name, standalone_job
+from harness.executing.worker_pool import LocalPool
 from harness.gating.answers import Inquiry
 from harness.gating.attribution import (
     UPGRADING,

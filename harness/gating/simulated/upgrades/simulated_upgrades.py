@@ -18,10 +18,10 @@ from msgspec.structs import replace
 
 from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
-from harness.campaigns.executing.jobs import Batch, JobError, results
-from harness.campaigns.executing.time_and_memory_limits import SpentError
 from harness.diagnosis.severity import signatures
 from harness.errors import HarnessError, one_line
+from harness.executing.jobs import Batch, JobError, results
+from harness.executing.time_and_memory_limits import SpentError
 from harness.gating.answers import Inquiry
 from harness.gating.attribution import BASE, CHANGE, UPGRADING, FailureCase, ObservedRun, Origin, Round
 from harness.gating.simulated.failures.repetitions import (

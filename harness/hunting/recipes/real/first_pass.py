@@ -10,7 +10,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
 from harness.hunting.recipes.long_runs import drawn
 from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.search_space.roles import Role, aimed_name, node_count, roles, roles_for

@@ -7,7 +7,7 @@ from statistics import median
 
 from msgspec.structs import replace
 
-from harness.campaigns.executing.cluster_concurrency import RECENT
+from harness.executing.admission import RECENT
 from harness.hunting.recipes.real import first_pass
 from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.recipes.recipe import Draft

@@ -8,8 +8,8 @@ from functools import partial
 from itertools import groupby
 from typing import Any
 
-from harness.shrinking.call_log import logging_calls
-from harness.shrinking.whole_state import OUTBOX, TEXT_MAX, whole_state
+from harness.inspecting.call_log import logging_calls
+from harness.inspecting.whole_state import OUTBOX, TEXT_MAX, whole_state
 from harness.sim.state_changes import text_of
 from harness.sim.step_faults import tag_of
 from harness.sim.tap import Handler, Reached, Tap, TappedNode

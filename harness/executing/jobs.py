@@ -20,13 +20,13 @@ from typing import Any, Protocol, Self
 import msgspec
 
 from harness.alarms import repeating
-from harness.campaigns.defining.campaign import Keep, Limits, Planned, has_faults, without_faults
-from harness.campaigns.executing.cluster_concurrency import is_doubtful
-from harness.campaigns.executing.run_entry import fill_entry
-from harness.campaigns.executing.shared_machine import SharedMachine
-from harness.campaigns.executing.time_and_memory_limits import SpentError, within
-from harness.campaigns.results.journal_entry import CONTROL, Control, Entry
 from harness.errors import UsageError
+from harness.executing.entries.journal_entry import CONTROL, Control, Entry
+from harness.executing.entries.run_entry import fill_entry
+from harness.executing.entries.starved_failures import is_doubtful
+from harness.executing.planned_run import Keep, Limits, Planned, has_faults, without_faults
+from harness.executing.shared_machine import SharedMachine
+from harness.executing.time_and_memory_limits import SpentError, within
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
@@ -39,10 +39,10 @@ from harness.running.recording.resource_use import Use, reaped_cpu_s
 from harness.storage import node_data
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
+lazy from harness.inspecting.inspection import record_steps
 lazy from harness.report import run_report
 lazy from harness.running import run as running
 lazy from harness.running.run import Outcome
-lazy from harness.shrinking.inspection import record_steps
 
 PATIENCE_S = 60.0
 """If no run ends for this many seconds, the display is told that the campaign is still waiting."""

@@ -18,9 +18,9 @@ from harness.diagnosis.message_flow import focus_ns
 from harness.diagnosis.sequence.anchors import moments
 from harness.diagnosis.sequence.selection import STEPS_MAX, steps_to_failure
 from harness.errors import HarnessError, UsageError, nearest
+from harness.inspecting.step_taps import DebuggingTap, StateTap
 from harness.running.replay import in_original_directory, load_spec, recorded_plan, recorded_verdict
 from harness.running.run import Recording
-from harness.shrinking.step_taps import DebuggingTap, StateTap
 from harness.sim.environment import drive
 from harness.sim.tap import Reached, Tap
 from harness.storage import run_reader

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.executing.cluster_concurrency import SideBySide
-from harness.campaigns.executing.jobs import Batch, Job
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.admission import SideBySide
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Batch, Job
+from harness.executing.planned_run import Planned
 from harness.planning.spec import RunSpec
 
 

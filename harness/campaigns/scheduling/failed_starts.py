@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections import Counter, deque
 
-from harness.campaigns.defining.campaign import CLUSTERS_MAX, Planned
-from harness.campaigns.executing.cluster_concurrency import SideBySide
-from harness.campaigns.executing.jobs import Job, JobError
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.admission import SideBySide
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.jobs import Job, JobError
+from harness.executing.planned_run import CLUSTERS_MAX, Planned
 
 
 class FailedStarts:

@@ -9,16 +9,11 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from harness.campaigns.defining.campaign import CLUSTERS_MAX
-from harness.campaigns.executing.cluster_concurrency import (
-    CPU_SHARE,
-    SideBySide,
-    is_overloaded,
-    is_timing,
-    most_clusters,
-)
-from harness.campaigns.executing.jobs import Batch, DiedError
-from harness.campaigns.executing.worker_pool import LocalPool
+from harness.executing.admission import CPU_SHARE, SideBySide, most_clusters
+from harness.executing.entries.starved_failures import is_overloaded, is_timing
+from harness.executing.jobs import Batch, DiedError
+from harness.executing.planned_run import CLUSTERS_MAX
+from harness.executing.worker_pool import LocalPool
 from harness.live.leftovers import scratch_prefix
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import ResourceMeter, Use

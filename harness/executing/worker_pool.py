@@ -21,7 +21,7 @@ from multiprocessing.connection import Connection
 from threading import Event, Lock, Thread
 from typing import Any, Self, TypeVar
 
-from harness.campaigns.executing.jobs import Batch, DiedError, Job, attempt
+from harness.executing.jobs import Batch, DiedError, Job, attempt
 from harness.live.cut_off import cut_off_when
 from harness.live.faults import lazyfs
 from harness.live.forking import Forked, ForkServer
@@ -160,7 +160,7 @@ class Processes:
 
 def warm_server() -> ForkServer:
     """Return a server from which workers can be forked."""
-    return ForkServer(__name__, "harness.campaigns.executing.worker_preload")
+    return ForkServer(__name__, "harness.executing.worker_preload")
 
 
 class LocalPool:

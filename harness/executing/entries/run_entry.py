@@ -10,17 +10,6 @@ import msgspec
 
 from checkers.result import Result
 from checkers.runs import antithesis
-from harness.campaigns.executing.cluster_concurrency import add_outages, separate_failures
-from harness.campaigns.results.histograms import binned_lengths
-from harness.campaigns.results.journal_entry import (
-    Entry,
-    FaultEffects,
-    convergence_s,
-    coverage_of,
-    outage_fraction,
-    recovery_s,
-)
-from harness.campaigns.results.workload_totals import CheckedScope
 from harness.diagnosis import declared
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import opening_of
@@ -28,6 +17,17 @@ from harness.diagnosis.identity import identities
 from harness.diagnosis.repeated_lines import logged_errors
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import is_late, signatures, timing_signatures, worst_first
+from harness.executing.entries.histograms import binned_lengths
+from harness.executing.entries.journal_entry import (
+    Entry,
+    FaultEffects,
+    convergence_s,
+    coverage_of,
+    outage_fraction,
+    recovery_s,
+)
+from harness.executing.entries.starved_failures import add_outages, separate_failures
+from harness.executing.entries.workload_totals import CheckedScope
 from harness.planning import long_fault
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec

@@ -13,11 +13,11 @@ from typing import Any, Literal
 import msgspec
 
 from checkers.result import Result, Verdict
-from harness.campaigns.results.verdict_counts import RunTally, Standing
-from harness.campaigns.results.workload_totals import CheckedScope, WorkloadTotals
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.repeated_lines import LoggedError
 from harness.diagnosis.run_summary import MORE, convergence
+from harness.executing.entries.verdict_counts import RunTally, Standing
+from harness.executing.entries.workload_totals import CheckedScope, WorkloadTotals
 from harness.planning.long_fault import Remedy
 from harness.running.recording.resource_use import Use
 from splitbrain_io.english import count

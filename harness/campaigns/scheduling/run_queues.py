@@ -6,8 +6,8 @@ from collections import Counter, deque
 from collections.abc import Iterable
 
 from harness.campaigns.criteria.expected_bugs import expected_failure_results
-from harness.campaigns.defining.campaign import Planned
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.planned_run import Planned
 
 
 class RunQueue:

@@ -13,8 +13,8 @@ from contextlib import contextmanager
 import psutil
 
 from harness.alarms import looking
-from harness.campaigns.defining.campaign import Limits
 from harness.errors import EarlyEndError
+from harness.executing.planned_run import Limits
 
 CHECKING = Limits(real_s=60, memory_mb=1024)
 """Checking the history of an aborted run may take this much more, or the run's own limits again if they are lower."""

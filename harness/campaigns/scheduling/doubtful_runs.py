@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.executing.cluster_concurrency import outlasts_slowdown
-from harness.campaigns.executing.jobs import Job, JobError
-from harness.campaigns.results.journal_entry import Entry
+from harness.executing.entries.journal_entry import Entry
+from harness.executing.entries.starved_failures import outlasts_slowdown
+from harness.executing.jobs import Job, JobError
 from harness.shrinking.search import as_played
 from nemeses.crash_points import SWEEPS
 

@@ -1,1 +1,0 @@
-"""Executes runs in worker processes, as many at once as the machine has room for."""

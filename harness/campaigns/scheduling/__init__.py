@@ -1,0 +1,1 @@
+"""Decides which of a campaign's runs comes next, and which runs must be repeated."""

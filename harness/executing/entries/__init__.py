@@ -1,0 +1,1 @@
+"""Sums up a finished run in a journal entry, and totals such entries."""
