@@ -75,6 +75,7 @@ class Facts(msgspec.Struct, frozen=True):
     error: str = ""  # the last one
 
     # Crashes
+    cause: str = ""  # the same for one bug in every run (checkers/runs/crash_causes.py)
     exception: str = ""
     exit: str = ""  # why a process ended
     signal: str = ""  # the fatal one, such as SIGSEGV

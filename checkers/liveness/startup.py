@@ -74,7 +74,8 @@ class _Life(msgspec.Struct, gc=False):
     worked: bool = False
     joined_at: int | None = None
     """if its last panic came before it had become a member: when it had started"""
-    why: str = ""
+    panic: TraceEvent | None = None
+    """the latest"""
 
 
 class Startup(FaultAware):
@@ -154,7 +155,7 @@ class Startup(FaultAware):
         elif kind == "panic":
             life.joined_at = life.time if event.data.get("joining") is True else None
             life.state, life.event, life.time, life.worked = PANICKED, event.index, event.time, False
-            life.why = str(event.data.get("why", "no reason given"))
+            life.panic = event
         elif kind in ("killed", "power_lost"):
             life.state = DOWN
         elif life.state == UP:
@@ -167,16 +168,17 @@ class Startup(FaultAware):
         faults = self._nemesis.faults()
         failures = [crash for crash in self._crashes.all if self._crashes.excuse(crash, faults) is None]
         panics = len(self._crashes.all)
+        crashed = [*crashes.anomalies(failures, names(self.options, "nodes"))]
         if self._crashes_only:
             coverage = {"panics": panics, "exceptions_only": True}
-            return self._with_repairs(self._verdict(coverage, "", [*crashes.anomalies(failures)]))
+            return self._with_repairs(self._verdict(coverage, "", crashed))
         coverage = {
             "starts": self._starts,
             "panics": panics,
             "nodes": len(self._lives),
             "worked": sum(self._works(node, life) for node, life in self._lives.items()),
         }
-        if not (self._starts or panics or any(life.why for life in self._lives.values())):
+        if not (self._starts or panics or any(life.panic for life in self._lives.values())):
             return Result("unknown", self.name, why="the trace has no node start events", coverage=coverage)
         since = Timeline(faults).calm
         calm = all(fault.stop is not None or fault.permanent for fault in faults)
@@ -186,7 +188,7 @@ class Startup(FaultAware):
             for node in sorted(self._lives.keys() - away(faults) - reported)
             if (a := self._judged(node, since, calm=calm)) is not None
         ]
-        found = [*crashes.anomalies(failures), *found, *(self._absent(since) if calm else ())]
+        found = [*crashed, *found, *(self._absent(since) if calm else ())]
         hindered = sum(life.state == PANICKED and self._was_hindered(life) for life in self._lives.values())
         excused = Exemption(hindered, len(self._lives), "node", "exited while joining during a fault")
         result = self._verdict(coverage, "", found)
@@ -210,9 +212,11 @@ class Startup(FaultAware):
         life = self._lives[node]
         if life.state == PANICKED and self._was_hindered(life):
             return None
-        if life.state == PANICKED and calm:
-            text = f"{node} stopped by itself at {seconds(life.time)} and never came back: {life.why}"
-            return Anomaly("panic", [], [life.event], text, {"node": node, "exit": life.why})
+        if life.state == PANICKED and life.panic is not None and calm:
+            crash = self._crashes.ending_in(life.panic)
+            text = f"{node} stopped by itself at {seconds(life.time)} and never came back: {crash.why}"
+            data = {"node": node, "cause": crash.cause(names(self.options, "nodes")), "exit": crash.why}
+            return Anomaly("panic", [], [life.event], text, data)
         waited = self._end - max(life.time, since)
         if life.state != UP or self._works(node, life) or not calm or waited < self._patience:
             return None

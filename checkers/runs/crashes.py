@@ -7,6 +7,7 @@ several of them, as when a program logs a panic and then exits.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, IntEnum
 from typing import Any
@@ -19,7 +20,7 @@ from checkers.faults import STABILITY, Fault
 from checkers.formatting import seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
-from checkers.runs import earlier
+from checkers.runs import crash_causes, earlier
 from checkers.stepwise import KEPT_MAX, SECOND
 
 INNER_CRASH = "inner_crash"
@@ -29,6 +30,20 @@ FATAL_SIGNALS = {4: "SIGILL", 5: "SIGTRAP", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFP
 """These are the numbers on Linux, where nodes run. A run may be checked on Windows, which has no SIGBUS."""
 CRASH_STATUSES = {code: name for number, name in FATAL_SIGNALS.items() for code in (-number, 128 + number)}
 """exit status -> a signal that the harness never sends. Shells and containers add 128 to its number"""
+OTHER_SIGNALS = {
+    1: "SIGHUP",
+    2: "SIGINT",
+    9: "SIGKILL",
+    13: "SIGPIPE",
+    15: "SIGTERM",
+    25: "SIGXFSZ",
+    31: "SIGSYS",
+}
+ENDING = re.compile(
+    r"(?:node \S+ )?(?:went into the background, and )?exited(?: immediately| before it had started)?"
+    r"(?: with status (?P<status>-?\d+))?(?:: |; last line on stderr: |; nothing on stderr|$)"
+)
+"""what the harness writes before a node's last words (harness/live/cluster.py and members/startup.py)"""
 SAME_CRASH_NS = 2 * SECOND
 """A node's events belong to one crash if they come this soon after the first, and before the next start."""
 REACTION_NS = 2 * SECOND
@@ -143,13 +158,45 @@ class Crash(msgspec.Struct):
             return f"ended by {self.signal} while it was being stopped: {self.line}".removesuffix(": ")
         return self.line or f"a child process was ended by {self.signal}"
 
-    @property
-    def origin(self) -> str:
-        """Crashes of one origin are one anomaly: an exception's type and place, or else the node and signal."""
+    def cause(self, nodes: Sequence[str]) -> str:
+        """Return a text that is equal for the crashes of one bug. ``nodes`` are the names that it must not have."""
         data = self.events[-1].data
-        if self.gravity is Gravity.EXCEPTION:
-            return f"{self.why.partition(':')[0]} {(data.get('traceback') or [])[-1:]}"
-        return f"{self.node} {self.gravity} {self.signal} {self.events[-1].kind}"
+        if "cause" in data:
+            return _cause_in_protocol(data, nodes)
+        why = str(data.get("why") or "")
+        ending = ENDING.match(why)
+        status = int(ending["status"]) if ending and ending["status"] else None
+        signal = self.signal or _other_signal(status)
+        lines = [str(event.data.get("line") or "") for event in self.events]
+        lines.append(why[ending.end() :].partition("; see /")[0] if ending else why)
+        stacks = (event.data.get("stack") for event in self.events)
+        stack = next((stack for stack in stacks if stack and isinstance(stack, list)), [])
+        if self.exit is not None and ending is None and not signal:  # it never ran, or gave its own reason
+            return crash_causes.gist(why) or "exit"
+        return crash_causes.cause(signal, lines, stack, status=status, names=nodes)
+
+
+def _other_signal(status: int | None) -> str:
+    if status is None:
+        return ""
+    number = -status if status < 0 else status - 128
+    return (FATAL_SIGNALS | OTHER_SIGNALS).get(number, f"signal {number}" if status < 0 else "")
+
+
+def _cause_in_protocol(data: Mapping[str, Any], nodes: Sequence[str]) -> str:
+    """Name what a protocol's host has reported (nodes/panics.py)."""
+    why = str(data.get("why") or data["cause"])
+    if data["cause"] != "exception":
+        return crash_causes.gist(why)
+    what = crash_causes.exception(why, nodes)
+    if not data.get("traceback"):
+        return what
+    frame = data["traceback"][-1]
+    if why.startswith("AssertionError") and (
+        code := re.match(r"assert ([^(].*?)(?:, f?[\"'].*)?$", frame["code"])
+    ):
+        what = crash_causes.failed_assertion(code[1])
+    return f"{what} in {frame['function']}"
 
 
 class Crashes:
@@ -192,6 +239,13 @@ class Crashes:
         is_segfault = gravity is Gravity.SEGFAULT and had_started
         if is_segfault or (gravity is Gravity.EXCEPTION and not self._is_promised):
             self.has_certain_failure = True
+
+    def ending_in(self, panic: TraceEvent) -> Crash:
+        """Return the crash that a ``panic`` event belongs to. A failed start repeats the exit just before it."""
+        for crash in reversed(self._since_start.get(panic.node, ())):
+            if crash.exit is not None and panic.time - crash.exit.time <= SAME_CRASH_NS:
+                return crash
+        return Crash([panic], had_started=False)
 
     def excuse(self, crash: Crash, faults: Sequence[Fault]) -> Excuse | None:
         """Return why a crash is no failure, or None if it is one. ``faults`` are those that were injected."""
@@ -266,16 +320,16 @@ def _has_left_damage(fault: Fault, node: str) -> bool:
     return bool(damage_of(fault, node).get("up")) and fault.detail.get("shape") != "lost"
 
 
-def anomalies(crashes: Sequence[Crash]) -> Iterator[Anomaly]:
-    """Describe the crashes that are failures, with one anomaly for those of each origin."""
-    by_origin: dict[str, list[Crash]] = {}
-    for crash in sorted(crashes, key=lambda crash: crash.gravity is Gravity.EXIT):
-        by_origin.setdefault(crash.origin, []).append(crash)
-    for alike in list(by_origin.values())[:KEPT_MAX]:
-        yield _exception(alike) if alike[0].gravity is Gravity.EXCEPTION else _crash(alike)
+def anomalies(crashes: Sequence[Crash], nodes: Sequence[str]) -> Iterator[Anomaly]:
+    """Describe the crashes that are failures, with one anomaly for each cause, the earliest first."""
+    by_cause: dict[str, list[Crash]] = {}
+    for crash in sorted(crashes, key=lambda crash: crash.time):
+        by_cause.setdefault(crash.cause(nodes), []).append(crash)
+    for cause, alike in list(by_cause.items())[:KEPT_MAX]:
+        yield (_exception if alike[0].gravity is Gravity.EXCEPTION else _crash)(alike, cause)
 
 
-def _exception(alike: Sequence[Crash]) -> Anomaly:
+def _exception(alike: Sequence[Crash], cause: str) -> Anomaly:
     first = alike[0]
     frames = first.events[-1].data.get("traceback") or []
     lines = [f"{f['file']}:{f['line']} in {f['function']}: {f['code']}".rstrip(": ") for f in frames]
@@ -286,11 +340,17 @@ def _exception(alike: Sequence[Crash]) -> Anomaly:
     )
     again = f" The exception was raised {len(alike)} times in total." if len(alike) > 1 else ""
     text = f"{first.node} crashed at {seconds(first.time)} with an exception {where}: {first.why}.{again}"
-    data = {"node": first.node, "exception": first.why, "count": len(alike), "traceback": lines}
+    data = {
+        "node": first.node,
+        "cause": cause,
+        "exception": first.why,
+        "count": len(alike),
+        "traceback": lines,
+    }
     return Anomaly("exception", [], [crash.events[-1].index for crash in alike[:SHOWN_MAX]], text, data)
 
 
-def _crash(alike: Sequence[Crash]) -> Anomaly:
+def _crash(alike: Sequence[Crash], cause: str) -> Anomaly:
     first = alike[0]
     is_exit = first.gravity is Gravity.EXIT
     if first.events[-1].kind == INNER_CRASH:
@@ -301,7 +361,7 @@ def _crash(alike: Sequence[Crash]) -> Anomaly:
     again = f" (the first of {len(alike)} times)" if len(alike) > 1 else ""
     text = f"{what} at {seconds(first.time)}{again or sequel}: {first.why}"
     known = {"signal": first.signal, "line": first.line, "assumption": _assumption(first)}
-    data = {"node": first.node, "exit": first.why, "count": len(alike)}
+    data = {"node": first.node, "cause": cause, "exit": first.why, "count": len(alike)}
     data |= {name: value for name, value in known.items() if value}
     return Anomaly("panic" if is_exit else "crash", [], [first.events[-1].index], text, data)
 
