@@ -78,6 +78,15 @@ class _Life(msgspec.Struct, gc=False):
     """the latest"""
 
 
+def _first_of_each_cause(anomalies: list[Anomaly]) -> list[Anomaly]:
+    """Put the crashes and exits first, in the order of their events, and keep one for each cause."""
+    firsts: dict[str, Anomaly] = {}
+    for anomaly in sorted(anomalies, key=lambda anomaly: anomaly.trace_indexes):
+        firsts.setdefault(anomaly.facts.cause, anomaly)
+    firsts.pop("", None)
+    return [*firsts.values(), *(anomaly for anomaly in anomalies if not anomaly.facts.cause)]
+
+
 class Startup(FaultAware):
     name = "startup"
     summary = "Does every node start successfully and run without crashing?"
@@ -188,7 +197,7 @@ class Startup(FaultAware):
             for node in sorted(self._lives.keys() - away(faults) - reported)
             if (a := self._judged(node, since, calm=calm)) is not None
         ]
-        found = [*crashed, *found, *(self._absent(since) if calm else ())]
+        found = [*_first_of_each_cause([*crashed, *found]), *(self._absent(since) if calm else ())]
         hindered = sum(life.state == PANICKED and self._was_hindered(life) for life in self._lives.values())
         excused = Exemption(hindered, len(self._lives), "node", "exited while joining during a fault")
         result = self._verdict(coverage, "", found)

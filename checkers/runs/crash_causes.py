@@ -29,37 +29,39 @@ ASSERTIONS = tuple(
         r"Check failed: (?P<condition>.*?)(?: \(\S+ vs\. .*)?$",  # glog and Abseil
     )
 )
+HEAP_CHECK = (
+    r"^(?:(?:free|malloc\w*|realloc|munmap_chunk)\(\): (?:invalid|double|corrupted|unaligned|unsorted)|"
+    r"double free or corruption \(|corrupted (?:size vs\. prev_size|double-linked list)|"
+    r"\*\*\* [a-z ]+ detected \*\*\*)"
+)
+"""begins the messages with which glibc aborts a program that has damaged its memory"""
 ANNOUNCEMENTS = tuple(
     (re.compile(pattern), label)
     for pattern, label in (
         (r"panicked at (?:'(?P<old>.*)', \S+$|\S+ ?(?P<message>.*))", "panic"),
         (r"Guru Meditation: (?P<message>.*?)(?: #\S+)?$", "panic"),
-        (r"(?:^panic:|\bPANIC:?) +(?:runtime error: )?(?P<message>.*?)(?: \[recovered.*)?$", "panic"),
+        (r"(?:^panic:|\bPANIC:) +(?:runtime error: )?(?P<message>.*)", "panic"),
         (r"^(?:fatal (?:runtime )?error|FATAL ERROR): (?P<message>.*)", "fatal error"),
         (r"(?P<label>\w+Sanitizer): (?!SEGV)(?P<message>[a-zA-Z -]+?)(?= on | \(|:|$)", ""),
-        (
-            r"^terminate called after throwing an instance of '(?P<label>.*?)'(?: +what\(\):(?P<message>.*))?",
-            "",
-        ),
-        (r"^\*\*\* (?P<message>.* detected) \*\*\*", "abort"),
-        (
-            r"^(?P<message>(?:(?:free|\w*alloc\w*|munmap_chunk)\(\): |double free or |corrupted (?:size|double)).*)",
-            "abort",
-        ),
-        (
-            (
-                r'(?:^|^Exception in thread ".*?" |^(?:Exception in thread|Process) .*?: |^Unhandled exception\. )'
-                r"(?:[\w$]+\.)*(?P<label>[\w$]*(?:Error|Exception))(?: \[\w+\])?(?::(?P<message>.*)|$)"
-            ),
-            "",
-        ),
-        (
-            r'^(?:Exception in thread (?:".*?"|.*?:)|Process .*?:) (?:[\w$]+\.)*(?P<label>[\w$]+)(?P<message>.*)',
-            "",
-        ),
+        (r"^terminate called after throwing .*? '(?P<label>.*?)'(?: +what\(\):(?P<message>.*))?", ""),
+        (rf"(?P<message>{HEAP_CHECK}.*|^terminate called .*)", "abort"),
     )
 )
-"""How programs say why they crash, and what to call that. The first that matches counts."""
+"""How programs say why they abort, and what to call that. The first that matches counts."""
+THREAD = r'(?:Exception in thread (?:".*?"|.*?:)|Process .*?:|Unhandled exception\.) '
+EXCEPTIONS = tuple(
+    (re.compile(pattern), "")
+    for pattern in (
+        rf"^(?:{THREAD})?(?:[\w$]+\.)*(?P<label>[\w$]*(?:Error|Exception))(?: \[\w+\])?(?::(?P<message>.*)|$)",
+        rf"^{THREAD}(?:[\w$]+\.)*(?P<label>[\w$]+)(?P<message>.*)",
+        r"\.rb:\d+:in \S.*?': (?P<message>.*) \((?P<label>[\w:]+)\)$",
+    )
+)
+SOURCE_FILE = re.compile(r"panicked at (?:'.*', )?(?:\S*/)?(\w+\.rs):")
+"""is all that Rust says about the place of a panic, unless it prints a stack"""
+ABORTING_SIGNALS = ("SIGABRT", "SIGILL", "SIGTRAP")
+REDIS = re.compile(r"' is not true$|Guru Meditation: ")
+"""After these, older versions of Redis end themselves with a segmentation fault."""
 IS_ERROR = re.compile(
     r"error|fatal|panic|critical|severe|emerg|exception|fail|abort|cannot|can't|could ?n[o']t|unable|invalid|"
     r"corrupt|damage|mismatch|unexpected|missing|wrong|\bbad\b|denied|refus|no such|no space|not found|out of|"
@@ -78,38 +80,58 @@ VARYING = re.compile(
     r"""(?<!\w)b?(?:"(?:[^"\\]|\\.)*(?:"|$)|'(?:[^'\\]|\\.)*(?:'|$))|[\[{].*|"""  # quoted, or cut off
     r"\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|AM|PM|UTC)\b|"
     r"(?<![\w.@+~-])(?!I/O\b|[Ii]nput/output)[\w.@+~-]*[\d/](?:[\w@+~/-]|[.:](?=[\w/]))*|"  # numbers, ids and paths
-    r"\b[a-f]{8,}\b|(?<==)[^\s,)]+|\b(?:true|false|True|False)\b"
+    r"\b[a-f]{8,}\b|(?<==)[^\s,)]+|\b(?:true|false|True|False)\b|with (?:length|capacity) \d+"
 )
 GAPS = re.compile(rf"\(\W*{GAP}\W*\)|{GAP}(?:[^\w()]*{GAP})*")
+EDGES = re.compile(rf"^[^\w`(]+|(?<=[\w`)])(?! {GAP})[^\w`)]+$|(?<= {GAP})[^\w`)]+$")
+"""the punctuation and gaps around a message, except for a gap that ends its sentence"""
 TEMPLATE_ARGUMENTS = re.compile(r"(?<=\w)(?:::)?<[^<>]*>")
 
 
 def cause(
-    signal: str = "",
-    lines: Sequence[str] = (),
-    stack: Sequence[str] = (),
     *,
+    reports: Sequence[str] = (),
+    last_words: str = "",
+    signal: str = "",
     status: int | None = None,
-    names: Iterable[str] = (),
+    stack: Sequence[str] = (),
+    names: Sequence[str] = (),
 ) -> str:
     """Return the cause of a crash or an exit.
 
-    ``lines`` are what the program may have said about it, the best first. ``stack`` has its own functions, the
-    innermost first. ``names`` are those of the nodes.
+    ``reports`` are the lines in which a crash was reported, in order, whereas ``last_words`` may be about something
+    else. ``stack`` has the program's own functions, the innermost first. ``names`` are those of the nodes.
     """
-    lines = [_without(names, line[:READ_MAX].strip()) for line in lines if line]
     place = f" in {stack[0]}" if stack else ""
-    for line in lines:
+    candidates = [(line, ANNOUNCEMENTS + EXCEPTIONS) for line in reports]
+    if not signal:
+        candidates.append((last_words, ANNOUNCEMENTS + EXCEPTIONS))
+    elif signal in ABORTING_SIGNALS or REDIS.search(last_words):
+        candidates.append((last_words, ANNOUNCEMENTS))
+    for whole, forms in candidates:
+        line = whole[:READ_MAX].strip()
+        file = SOURCE_FILE.search(line)
+        where = place or (f" in {file[1]}" if file else "")
         if found := next(filter(None, (pattern.search(line) for pattern in ASSERTIONS)), None):
             function = function_name(found.groupdict().get("function") or "")
-            return failed_assertion(found["condition"]) + (f" in {function}" if function else place)
-        if announced := _announced(line):
-            return announced + place
+            return failed_assertion(found["condition"]) + (f" in {function}" if function else where)
+        if announced := _announced(line, forms, names):
+            return announced + where
     if signal:
         return signal + place + (f", called by {stack[1]}" if len(stack) > 1 else "")
-    errors = (gist(line) for line in lines if IS_ERROR.search(line) and not IS_ROUTINE.search(line))
     ending = "exit" if status is None else f"exit status {status}"
-    return f"{ending}: {next(errors, '')}".removesuffix(": ") + place
+    is_error = IS_ERROR.search(last_words) and not IS_ROUTINE.search(last_words)
+    return f"{ending}: {gist(last_words, names)}".removesuffix(": ") + place if is_error else ending
+
+
+def is_exit(cause: str) -> bool:
+    """Return whether a cause is that of a plain exit."""
+    return re.match(r"exit\b", cause) is not None
+
+
+def is_signal(cause: str) -> bool:
+    """Return whether a cause is a signal about which the program said nothing."""
+    return re.match(r"SIG[A-Z]+\b|signal \d", cause) is not None
 
 
 def failed_assertion(condition: str) -> str:
@@ -117,25 +139,17 @@ def failed_assertion(condition: str) -> str:
     return f'assertion "{" ".join(condition.split())[:MESSAGE_MAX]}" failed'
 
 
-def exception(text: str, names: Iterable[str] = ()) -> str:
+def exception(text: str, names: Sequence[str] = ()) -> str:
     """Describe an exception that is given as ``Type: message``."""
-    name, _, message = text[:READ_MAX].partition(":")
-    return f"{name}: {gist(_without(names, message))}".removesuffix(": ")
+    name, _, message = text.partition(":")
+    return f"{name}: {gist(message, names)}".removesuffix(": ")
 
 
-def _without(names: Iterable[str], text: str) -> str:
-    """Remove the names of nodes. Those with a digit go with all other numbers."""
-    for name in names:
-        if not any(map(str.isdigit, name)):
-            text = re.sub(rf"(?<![\w-]){re.escape(name)}(?![\w-])", GAP, text)
-    return text
-
-
-def _announced(line: str) -> str:
-    for pattern, label in ANNOUNCEMENTS:
+def _announced(line: str, forms: Iterable[tuple[re.Pattern[str], str]], names: Sequence[str]) -> str:
+    for pattern, label in forms:
         if found := pattern.search(line):
             parts = found.groupdict()
-            message = gist(parts.get("old") or parts["message"] or "")
+            message = gist(parts.get("old") or parts["message"] or "", names)
             return f"{label or parts['label']}: {message}".removesuffix(": ")
     return ""
 
@@ -148,19 +162,21 @@ def description(line: str) -> str:
     return ": ".join(FIELD.findall(line)).replace('\\"', '"') or line
 
 
-def gist(line: str) -> str:
+def gist(line: str, names: Sequence[str] = ()) -> str:
     """Return a message without the beginning of its log line, and with a ``GAP`` for whatever varies."""
-    text = LEVEL.sub("", description(line))
+    text = LEVEL.sub("", description(line)[:READ_MAX])
+    for name in names:
+        text = re.sub(rf"(?<![\w./-]){re.escape(name)}(?![\w./-])", GAP, text)
     text = GAPS.sub(GAP, VARYING.sub(GAP, _replace_nested(ENCLOSED, GAP, text)))
-    text = " ".join(re.sub(r"^[^\w`(]+|[^\w`)]+$", "", text).split())
+    text = " ".join(EDGES.sub("", text).split())
     return text if len(text) <= MESSAGE_MAX else f"{text[: MESSAGE_MAX // 2]}{GAP}{text[-MESSAGE_MAX // 2 :]}"
 
 
 def function_name(signature: str) -> str:
-    """Return ``Log::append`` for a signature such as ``int Log<T>::append(int) [with T = int]``."""
+    """Return ``Log::append`` for a signature such as ``int db::Log<T>::append(int) [with T = int]``."""
     signature = re.sub(r"(?:\(anonymous namespace\)|\{anonymous\})::|\[abi:\w+\]", "", signature)
     name = _replace_nested(TEMPLATE_ARGUMENTS, "", signature).partition("(")[0]
-    return name.strip().rpartition(" ")[2].lstrip("*&")
+    return "::".join(name.strip().rpartition(" ")[2].lstrip("*&").split("::")[-2:])
 
 
 def _replace_nested(pattern: re.Pattern[str], replacement: str, text: str) -> str:

@@ -167,13 +167,18 @@ class Crash(msgspec.Struct):
         ending = ENDING.match(why)
         status = int(ending["status"]) if ending and ending["status"] else None
         signal = self.signal or _other_signal(status)
-        lines = [str(event.data.get("line") or "") for event in self.events]
-        lines.append(why[ending.end() :].partition("; see /")[0] if ending else why)
         stacks = (event.data.get("stack") for event in self.events)
         stack = next((stack for stack in stacks if stack and isinstance(stack, list)), [])
         if self.exit is not None and ending is None and not signal:  # it never ran, or gave its own reason
-            return crash_causes.gist(why) or "exit"
-        return crash_causes.cause(signal, lines, stack, status=status, names=nodes)
+            return crash_causes.gist(why, nodes) or "exit"
+        return crash_causes.cause(
+            reports=[str(event.data.get("line") or "") for event in self.events],
+            last_words=why[ending.end() :].partition("; see /")[0] if ending else why,
+            signal=signal,
+            status=status,
+            stack=stack,
+            names=nodes,
+        )
 
 
 def _other_signal(status: int | None) -> str:
@@ -240,12 +245,12 @@ class Crashes:
         if is_segfault or (gravity is Gravity.EXCEPTION and not self._is_promised):
             self.has_certain_failure = True
 
-    def ending_in(self, panic: TraceEvent) -> Crash:
-        """Return the crash that a ``panic`` event belongs to. A failed start repeats the exit just before it."""
-        for crash in reversed(self._since_start.get(panic.node, ())):
-            if crash.exit is not None and panic.time - crash.exit.time <= SAME_CRASH_NS:
+    def ending_in(self, event: TraceEvent) -> Crash:
+        """Return the crash that a node's latest event belongs to. A failed start repeats the exit just before it."""
+        for crash in self._since_start.get(event.node, [])[-1:]:
+            if crash.events[-1] == event or (crash.exit and event.time - crash.exit.time <= SAME_CRASH_NS):
                 return crash
-        return Crash([panic], had_started=False)
+        return Crash([event], had_started=False)
 
     def excuse(self, crash: Crash, faults: Sequence[Fault]) -> Excuse | None:
         """Return why a crash is no failure, or None if it is one. ``faults`` are those that were injected."""
@@ -323,8 +328,13 @@ def _has_left_damage(fault: Fault, node: str) -> bool:
 def anomalies(crashes: Sequence[Crash], nodes: Sequence[str]) -> Iterator[Anomaly]:
     """Describe the crashes that are failures, with one anomaly for each cause, the earliest first."""
     by_cause: dict[str, list[Crash]] = {}
+    latest: dict[tuple[str, str], str] = {}
     for crash in sorted(crashes, key=lambda crash: crash.time):
-        by_cause.setdefault(crash.cause(nodes), []).append(crash)
+        cause, kind = crash.cause(nodes), (crash.node, crash.signal)
+        if cause == crash.signal and crash.events[-1].kind == INNER_CRASH:
+            cause = latest.get(kind, cause)  # of a flood of children's crashes, only some have their report
+        latest[kind] = cause
+        by_cause.setdefault(cause, []).append(crash)
     for cause, alike in list(by_cause.items())[:KEPT_MAX]:
         yield (_exception if alike[0].gravity is Gravity.EXCEPTION else _crash)(alike, cause)
 
@@ -359,7 +369,8 @@ def _crash(alike: Sequence[Crash], cause: str) -> Anomaly:
         what = f"{first.node} {'stopped by itself' if is_exit else 'crashed'}"
     sequel = " and never came back" if first.has_stayed_down else ""
     again = f" (the first of {len(alike)} times)" if len(alike) > 1 else ""
-    text = f"{what} at {seconds(first.time)}{again or sequel}: {first.why}"
+    reason = first.why if crash_causes.is_exit(cause) or "cause" in first.events[-1].data else cause
+    text = f"{what} at {seconds(first.time)}{again or sequel}: {reason}"
     known = {"signal": first.signal, "line": first.line, "assumption": _assumption(first)}
     data = {"node": first.node, "cause": cause, "exit": first.why, "count": len(alike)}
     data |= {name: value for name, value in known.items() if value}

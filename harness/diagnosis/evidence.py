@@ -81,9 +81,12 @@ def _as_checked(case: Case, worst: Incident, time: int, text: str) -> Event:
 
 
 def of_exit(exited: Exit) -> Event:
-    clause_lacks_status = exited.status and exited.error and not exited.fatal_signal
-    status = f" (exit status {exited.status})" if clause_lacks_status else ""
-    return at_event(exited.event, exited.clause.rstrip(".") + status, *filter(None, [exited.ended]))
+    details = f" (exit status {exited.status})" if exited.status and exited.error else ""
+    if exited.cause:
+        details = f". It logged: {exited.error}" if exited.error not in exited.cause else ""
+    return at_event(
+        exited.event, (exited.clause.rstrip(".") + details).rstrip("."), *filter(None, [exited.ended])
+    )
 
 
 # --- wrong responses ----------------------------------------------------------------------------------------

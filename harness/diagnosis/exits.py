@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import re
-import signal
 from collections.abc import Sequence
-from contextlib import suppress
 from itertools import takewhile
 from typing import NamedTuple
 
-import msgspec
-
 from checkers.columns import OK
 from checkers.record import TraceEvent
-from checkers.runs.crashes import FATAL_SIGNALS, INNER_CRASH
+from checkers.runs import crash_causes
+from checkers.runs.crashes import ENDING, INNER_CRASH, KINDS, Crash, Crashes
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault, disturbances
@@ -32,13 +28,6 @@ OPERATION_MAX = 30
 """how many characters of a maintenance operation a headline quotes; it may be a whole SQL statement"""
 FAULTS_MAX = 2
 """how many faults a headline names"""
-ENDING = re.compile(
-    r"(?:node \S+ )?(?:went into the background, and )?exited(?: immediately| before it had started)?"
-    r"(?: with status (?P<status>-?\d+))?(?:: |; last line on stderr: |; nothing on stderr|$)"
-)
-"""what the harness writes before a node's last words (harness/live/cluster.py and members/startup.py)"""
-FIELDS = ("msg", "message", "error", "err")
-"""the fields of a JSON log line that describe an error"""
 NOUNS = {
     "kill": "a kill{of}",
     "pause": "a pause{of}",
@@ -61,6 +50,8 @@ class Exit(NamedTuple):
     """if the node failed to start: the end of its previous life"""
     faults: list[Fault] = []  # noqa: RUF012 (never changed)
     """those that were active, or else the last one before; they need not be the cause"""
+    cause: str = ""
+    """of a crash; empty for a plain exit, which ``error`` explains"""
 
     @property
     def subject(self) -> str:
@@ -71,23 +62,10 @@ class Exit(NamedTuple):
         return f"{self.event.node} {'crashed' if self.ended is None else 'could not start'}"
 
     @property
-    def fatal_signal(self) -> str:
-        """The name of the signal that ended the node; empty if it exited."""
-        if not self.status.startswith("-"):
-            return ""
-        number = -int(self.status)
-        with suppress(ValueError):
-            return signal.Signals(number).name
-        return f"signal {number}"
-
-    @property
     def clause(self) -> str:
         """Return a text such as ``n0 could not start: bad checksum``."""
-        if self.fatal_signal:  # The last line of its log need not have anything to do with the signal.
-            logged = f", after it had logged: {self.error}" if self.error else ""
-            return f"{self.subject}: it was ended by {self.fatal_signal}{logged}"
-        if self.error:
-            return f"{self.subject}: {self.error}"
+        if self.cause or self.error:
+            return f"{self.subject}: {self.cause or self.error}"
         status = f" with status {self.status}" if self.status else ""
         return f"{self.subject}: it exited{status}, and logged no error"
 
@@ -139,11 +117,10 @@ def _operations(fault: Fault) -> str:
 
 def quoted(text: str, case: Case) -> str:
     """Make a node's words fit for a summary that others read. Of a JSON line, keep only the description."""
-    with suppress(msgspec.MsgspecError, RecursionError):
-        fields = msgspec.json.decode(text.encode(errors="replace"), type=dict[str, object])
-        text = ": ".join(str(fields[name]) for name in FIELDS if fields.get(name)) or text
     redactor = Redactor([case.directory] if case.directory else [], public=case.nodes)
-    return _without_middle(printable(" ".join(redactor.text(text).split())), ERROR_MAX)
+    return _without_middle(
+        printable(" ".join(redactor.text(crash_causes.description(text)).split())), ERROR_MAX
+    )
 
 
 def _without_middle(text: str, limit: int) -> str:
@@ -160,7 +137,25 @@ def exit_at(case: Case, event: TraceEvent, events: Sequence[TraceEvent]) -> Exit
     if ended is not None and _has_served(case, event.node, ended.time, event.time):
         ended = None  # some nodes do not report their starts
     error = quoted(why[ending.end() :] if ending else why, case)
-    return Exit(event, error, (ending and ending["status"]) or "", ended)
+    exited = Exit(event, error, (ending and ending["status"]) or "", ended)
+    return _with_cause(exited, _crash_at(event, events), case) if ending else exited
+
+
+def _crash_at(event: TraceEvent, events: Sequence[TraceEvent]) -> Crash:
+    crashes = Crashes({})
+    for earlier in events:
+        if earlier.node == event.node and earlier.kind in KINDS and 0 <= earlier.index <= event.index:
+            crashes.observe(earlier)
+    return crashes.ending_in(event)
+
+
+def _with_cause(exited: Exit, crash: Crash, case: Case) -> Exit:
+    """The last line of a log need not have anything to do with a signal, so it is dropped."""
+    cause = crash.cause(case.nodes)
+    if crash_causes.is_exit(cause):
+        return exited
+    error = "" if crash_causes.is_signal(cause) else quoted(crash.line, case) or exited.error
+    return exited._replace(cause=quoted(cause, case), error=error)
 
 
 def _life(events: Sequence[TraceEvent], node: str) -> list[TraceEvent]:
@@ -180,7 +175,7 @@ def exit_behind(
     lost = [one for one in incidents if one.is_of_service]
     if not (case.is_real and lost):
         return None
-    if (inner := _crash_without_exit(case, lost[0])) is not None:
+    if (inner := _crash_without_exit(case, lost[0], events)) is not None:
         return inner._replace(faults=_faults_before(case, inner, faults))
     cited = {event.index for one in lost for event in one.events}
     suspects = {one.facts.node for one in lost}
@@ -202,12 +197,14 @@ def exit_behind(
     return exited._replace(faults=_faults_before(case, exited, faults))
 
 
-def _crash_without_exit(case: Case, incident: Incident) -> Exit | None:
+def _crash_without_exit(case: Case, incident: Incident, events: Sequence[TraceEvent]) -> Exit | None:
     """Return the crash of a thread, of a child, or of a node that was being stopped, if the incident is one."""
     if not (incident.facts.exit and incident.events and incident.events[-1].kind in (INNER_CRASH, "killed")):
         return None
-    statuses = (str(-number) for number, name in FATAL_SIGNALS.items() if name == incident.facts.signal)
-    return Exit(incident.events[-1], quoted(incident.facts.line, case), next(statuses, ""), None)
+    event = incident.events[-1]
+    return _with_cause(
+        Exit(event, quoted(incident.facts.line, case), "", None), _crash_at(event, events), case
+    )
 
 
 def _first_alike(case: Case, life: Sequence[TraceEvent]) -> TraceEvent:

@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.declarations import Evidence
 from checkers.record import TraceEvent
+from checkers.runs.crashes import INNER_CRASH
 from harness.diagnosis import distant_faults, lost_files, nearby_faults
 from harness.diagnosis import faults as faults_
 from harness.diagnosis import roles as roles_
@@ -49,7 +50,7 @@ class Findings(msgspec.Struct):
 def findings(case: Case, notes: list[str]) -> Findings:
     """Analyze the history and trace of ``case``. Append warnings about a missing or damaged trace to ``notes``."""
     op_indexes, trace_indexes = witnesses(case.results)
-    kinds = roles_.KINDS | {lost_files.KIND}
+    kinds = roles_.KINDS | {lost_files.KIND, INNER_CRASH}
     events = [] if case.trace is None else list(run_reader.trace(case.trace, kinds, trace_indexes, notes))
     crashes = [event for event in events if event.kind in ("killed", "power_lost", "paused")]
     exits = [event.time for event in events if event.kind == "panic"]

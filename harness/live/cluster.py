@@ -31,6 +31,7 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Wires
 from harness.live.members import inner_crashes, log_limit
 from harness.live.members.clock_readings import Reading, error_of_clock
+from harness.live.members.crash_stacks import stack_of_exit
 from harness.live.members.escapes import EscapeWatch
 from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.listener import Listener
@@ -427,8 +428,9 @@ class LiveCluster(LiveRuntime):
         # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
         # the node is being removed from the cluster.
         by_itself = not member.killing and status is not None and node not in self._roster.leaving
+        last_words = member.channel.last_words() if by_itself else ""
         if by_itself:
-            member.end = f"{member.runner.describe_exit()}: {member.channel.last_words()}".rstrip(": ")
+            member.end = f"{member.runner.describe_exit()}: {last_words}".rstrip(": ")
             if self._has_plain_disk and os.strerror(errno.ENOSPC).lower() in member.end.lower():
                 self.fail(OSError(f"{os.strerror(errno.ENOSPC)}: {node} {member.end}"))
         if not self.own:
@@ -441,9 +443,10 @@ class LiveCluster(LiveRuntime):
                 "job": any(operator.is_job(member) for operator in self._operators),
                 "joining": not self.own and node not in self._roster.members,
                 "supervised": self._restart_if_supervised(member),
+                "stack": stack_of_exit(member.folder / LOG_FILE, last_words),
             }
             if node not in self._follower.panicked:
-                known = {name: True for name, holds in circumstances.items() if holds}
+                known = {name: value for name, value in circumstances.items() if value}
                 self.note(node, "panic", {"why": member.end, "exit_status": status, **known})
         else:
             self.note(node, "killed", {"exit_status": status, **member.repair})

@@ -54,23 +54,35 @@ def _tracing_obstacle() -> str:
         return NO_PTRACE if subprocess.run([directory / TRACER], check=False).returncode else ""
 
 
-def compiled() -> dict[str, bytes]:
-    """Return the compiled files by their names. Raises UsageError."""
+def _compiler() -> str:
     if (compiler := shutil.which("cc")) is None:
         raise UsageError(NO_COMPILER)
-    return _compiled_by(compiler)
+    return compiler
+
+
+def compiled() -> dict[str, bytes]:
+    """Return the compiled files by their names. Raises UsageError."""
+    return _compiled_by(_compiler())
+
+
+def preloadable(source: Path) -> bytes:
+    """Compile a library for ``LD_PRELOAD``. Raises UsageError."""
+    return _preloadable_by(_compiler(), str(source))
+
+
+@cache
+def _preloadable_by(compiler: str, source: str) -> bytes:
+    try:
+        return _compile(compiler, source, "-Wl,-z,lazy", *LIBDL)
+    except UsageError:
+        return _compile(compiler, source, "-Wl,-z,lazy")
 
 
 @cache
 def _compiled_by(compiler: str) -> dict[str, bytes]:
-    shim = (compiler, "clock_shim.c", "-Wl,-z,lazy")
-    try:
-        library = _compile(*shim, *LIBDL)
-    except UsageError:
-        library = _compile(*shim)
     of_machine = VDSO_ON_ARM if os.uname().machine == "aarch64" else ()
     return {
-        SHIM: library,
+        SHIM: _preloadable_by(compiler, "clock_shim.c"),
         VDSO: _compile(compiler, "clock_vdso.c", *STANDALONE, *of_machine, VDSO_LAYOUT, "-Tclock_vdso.lds"),
         TRACER: _compile(compiler, "clock_tracer.c", *STANDALONE, "-Wl,-e,_start"),
     }
@@ -90,23 +102,23 @@ def _compile(compiler: str, source: str, *flags: str) -> bytes:
             raise UsageError(f"the C compiler (cc) cannot compile {source}: {e.strerror}") from e
 
 
-def install(cleanup: ExitStack, *preferred: Path) -> Path:
-    """Write the files into a new directory that ``cleanup`` removes, and return it. Raises UsageError."""
+def install(cleanup: ExitStack, *preferred: Path, files: dict[str, bytes] | None = None) -> Path:
+    """Write ``files``, or else the clock's, into a new directory that ``cleanup`` removes. Raises UsageError."""
     places = (*preferred, Path(tempfile.gettempdir()), *map(Path, OTHER_PLACES))
     for place in places:
         with suppress(OSError):
             if SEPARATORS.isdisjoint(str(place)) and not os.statvfs(place).f_flag & os.ST_NOEXEC:
                 made = tempfile.TemporaryDirectory(prefix="splitbrain-clock-", dir=place)
-                return _filled(Path(cleanup.enter_context(made)))
+                return _filled(Path(cleanup.enter_context(made)), files or compiled())
     raise UsageError(
         f"clock faults cannot load a library from {', '.join(map(str, places))}; set TMPDIR to a directory that "
         "is not mounted `noexec`, and has no colon or space in its path"
     )
 
 
-def _filled(directory: Path) -> Path:
+def _filled(directory: Path, files: dict[str, bytes]) -> Path:
     directory.chmod(0o755)  # the node may run as another user
-    for name, content in compiled().items():
+    for name, content in files.items():
         (directory / name).write_bytes(content)
         (directory / name).chmod(0o755)
     return directory

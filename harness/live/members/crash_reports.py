@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from checkers.runs.crash_causes import HEAP_CHECK
 from checkers.runs.crashes import FATAL_SIGNALS
 from harness.storage.stack_traces import GO_START, PYTHON_START, RUST_START, stack_traces
 from splitbrain_io.log_lines import COLOUR
@@ -17,6 +18,8 @@ from splitbrain_io.log_lines import COLOUR
 CLUES = (
     *(b"anic", b"PANIC", b"atal ", b"xception", b"Process ", b"Assert", b"Sanitizer", b"ignal", b"SIG"),
     *(b"Segmentation", b"Aborted", b"Bus error", b"Illegal ins"),
+    *(b"is not true", b"Guru Med", b"terminate called", b"FATAL ERROR", b"Check failed"),
+    *(b"(): ", b"double free", b"corrupted ", b"*** "),
 )
 """The first line of each report has one of these. To search for them is much faster than to match each line."""
 REPORT_BYTES, LINE_BYTES = 16 << 10, 2000
@@ -54,7 +57,10 @@ FATAL_SIGNAL = tuple(
 )
 ABORT = re.compile(
     rb"\bPANIC:  |^TRAP: [Ff]ailed ?Assert|"  # PostgreSQL
-    rb":\d+: .*: Assertion `.*' failed\.$|^==\d+==ERROR: AddressSanitizer: |^Unhandled exception\. "
+    rb":\d+: .*: Assertion `.*' failed\.$|^==\d+==ERROR: AddressSanitizer: |^Unhandled exception\. |"
+    rb"^\d+:[MSCX] .* # (?:==> \S+ '.*' is not true$|Guru Meditation: )|"  # Redis
+    rb"^terminate called |^fatal runtime error: |^FATAL ERROR: .* Allocation failed - |"  # C++, Rust and Node.js
+    rb"^F\d{4,8} [\d:. ]+ \S+:\d+\] Check failed: |" + HEAP_CHECK.encode()
 )
 GOROUTINE = re.compile(rb"goroutine \d+ .*\[|runtime stack:")
 GO_SIGNAL = re.compile(rb"\[signal (SIG[A-Z]+):")
@@ -74,6 +80,8 @@ class CrashReport(NamedTuple):
     line: bytes
     signal: str = ""
     exits: bool = False
+    text: bytes = b""
+    """the log from that line on, which may have a stack"""
 
 
 def crash_reports(log: bytes, stop: int) -> Iterator[tuple[int, CrashReport]]:
@@ -81,7 +89,7 @@ def crash_reports(log: bytes, stop: int) -> Iterator[tuple[int, CrashReport]]:
     for start in sorted(_lines_with_clues(log, stop)):
         report = _report(_lines(log[start : start + LINE_BYTES], 1)[0], log, start)
         if report is not None and not ENDED_BY_NODE.search(report.line):
-            yield start, report
+            yield start, report._replace(text=log[start : start + REPORT_BYTES])
 
 
 def _lines_with_clues(log: bytes, stop: int) -> set[int]:
@@ -112,7 +120,10 @@ def _report(line: bytes, log: bytes, start: int) -> CrashReport | None:
     for pattern in FATAL_SIGNAL:
         if found := pattern.search(line):
             return CrashReport(line, SIGNALS[found[1]])
-    return CrashReport(line) if ABORT.search(line) else None
+    if not ABORT.search(line):
+        return None
+    following = _lines(log[start : start + LINE_BYTES], 2)[1:2]
+    return CrashReport(b"".join((line, *(what for what in following if what.startswith(b"  what():")))))
 
 
 def _long_report(lines: Sequence[bytes]) -> CrashReport | None:

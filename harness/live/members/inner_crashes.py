@@ -8,13 +8,14 @@ from __future__ import annotations
 import asyncio
 import time
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from checkers.runs.crashes import INNER_CRASH
 from harness.live.members.crash_reports import REPORT_BYTES, CrashReport, crash_reports
+from harness.live.members.crash_stacks import own_stack
 from harness.live.members.runner import Runner
 from harness.live.node_logs import note_size
 from harness.live.processes import child_polling
@@ -41,11 +42,10 @@ class _Log:
         self.read = 0
         self._last_size = 0
 
-    def reports(self, *, is_complete: bool) -> list[tuple[int, CrashReport]]:
-        """Return the new reports with their offsets. Unless the log ``is_complete``, its latest lines wait."""
+    def reports(self, *, is_complete: bool) -> Iterator[tuple[int, CrashReport]]:
+        """Yield the new reports with their offsets. Unless the log ``is_complete``, its latest lines wait."""
         if self.runner.writes_log:
             note_size(self.runner.folder, self.runner.log_sizes)
-        found: list[tuple[int, CrashReport]] = []
         with suppress(OSError), (self.runner.folder / LOG_FILE).open("rb") as file:
             size = file.seek(0, 2)
             if size < self.read:  # the node has emptied it
@@ -59,9 +59,8 @@ class _Log:
                 if not stop and not (is_complete or length == CHUNK_BYTES):
                     break  # the line has not ended yet
                 stop = stop or length
-                found += [(self.read + at, one) for at, one in crash_reports(text, stop)]
+                yield from ((self.read + at, one) for at, one in crash_reports(text, stop))
                 self.read += stop
-        return found
 
     def time_of(self, offset: int) -> int:
         sizes = self.runner.log_sizes
@@ -94,6 +93,7 @@ class InnerCrashes:
             )
 
     def started(self, runner: Runner) -> None:
+        self._noted = {likeness for likeness in self._noted if likeness[0] != runner.name}
         if runner.first_pid is not None:
             self._children.watch(runner.name, runner.first_pid)
 
@@ -130,5 +130,10 @@ class InnerCrashes:
         self._keep(node, offset)
         redactor = Redactor([self._logs[node].runner.folder.parents[1]], public=self._logs)
         line = redactor.text(report.line.decode(errors="replace").strip())[:LINE_MAX]
-        known = {"line": line, "signal": report.signal, "exits": report.exits}
+        known = {
+            "line": line,
+            "signal": report.signal,
+            "exits": report.exits,
+            "stack": own_stack(report.text),
+        }
         self._note(node, INNER_CRASH, {name: value for name, value in known.items() if value}, time_ns)

@@ -66,7 +66,8 @@ def recent_from(path: Path, sizes: Sequence[tuple[int, int]]) -> int:
 
 def _lines(tail: bytes) -> list[str]:
     """Return the lines of a log, except those that quote a message, such as a reply of the type ``error``."""
-    return [line.strip() for line in tail.decode(errors="replace").splitlines() if "in_reply_to" not in line]
+    text = HEADING.sub("PANIC: ", tail.decode(errors="replace"))
+    return [line.strip() for line in text.splitlines() if "in_reply_to" not in line]
 
 
 def _is_uncaught(last: str, lines: list[str]) -> bool:
@@ -150,6 +151,8 @@ CRASH = re.compile(
     r"Guru Meditation:|' is not true$"
 )
 """announces a crash; the last two are a panic and a failed assertion of Redis"""
+HEADING = re.compile(r"\bPANIC\b[^\w\n]*\n\W*(?=\w)")
+"""announces a crash whose reason is in the next line that has words"""
 FATAL_LEVEL = re.compile(r'(?i)"level": ?"(?:fatal|panic)"|\blevel=(?:fatal|panic)\b')
 """the same in a structured log, whose line has its description in another field"""
 FOOTER = re.compile(
@@ -162,6 +165,6 @@ FATAL_SIGNAL = re.compile(
 )
 TRAIL = re.compile(
     r"\s|[})\]]|Node\.js v\d|exit status \d|goroutine \d|created by |[\w./*()-]+\(\S*\)$|note: run with |"
-    r"#\d+ +0x"
+    r"#\d+ +0x|Splitbrain: crashed |stack backtrace:|note: Some details "
 )
 """what runtimes (C, Node, Java, Go, Ruby, Rust) print after the reason why they end"""

@@ -20,6 +20,7 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import StdioChannel, TcpChannel
 from harness.live.members.member import Member, node_folder
 from harness.live.members.program import ProtocolProgram, secret_of
+from harness.live.processes import crash_stack
 from harness.live.processes.breakpoints import tracing
 from harness.live.processes.process import Binary, ProcessRunner, find_binary
 from harness.live.processes.tcp import LocalPorts
@@ -81,6 +82,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     cleanup = ExitStack()
     needs_vdso = fake_clock and not spec.traits.is_guest
     await_tracer = cleanup.enter_context(tracing(BREAKPOINTS.of(spec), clocks=needs_vdso))
+    crash_library = None if spec.bin is None else crash_stack.install(spec, cleanup)
     reaper = Reaper()
     proxies = (
         LinkProxies(spec.node_names(), streams, half_open=HALF_OPEN.of(spec))
@@ -97,7 +99,12 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
             disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
             binary = Binary(spec.bin, spec.args, spec.upgrade_from, spec.version)
             runner = process(
-                binary, piped=True, fake_clock=clock, disk=disk, traces_files=TRACE_FILES.of(spec)
+                binary,
+                piped=True,
+                fake_clock=clock,
+                disk=disk,
+                traces_files=TRACE_FILES.of(spec),
+                crash_library=crash_library,
             )
             return Member(runner, StdioChannel(runner.pipes))
         protocol = partial(ProtocolProgram, name, builds, streams, str(home), python=sys.executable)

@@ -23,6 +23,7 @@ from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.footprint import Start
 from harness.live.members.program import Program
+from harness.live.processes.crash_stack import with_stacks
 from harness.live.processes.exits import exit_descriptor, has_succeeded
 from harness.live.processes.family import NodeProcesses, are_held, living, send
 from harness.live.processes.orphans import Orphans, adopting
@@ -124,7 +125,8 @@ class ProcessRunner(LocalRunner):
     If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
     ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
     ``points`` intercepts its system calls, and otherwise ``traces_files`` records each file that it reads.
-    ``await_tracer`` gives its programs breakpoints and the fake clock (breakpoints.py).
+    ``await_tracer`` gives its programs breakpoints and the fake clock (breakpoints.py), and ``crash_library`` prints
+    their stack if they crash (crash_stack.py).
     """
 
     writes_log = True
@@ -143,6 +145,7 @@ class ProcessRunner(LocalRunner):
         points: Points | None = None,
         traces_files: bool = False,
         await_tracer: Callable[[], None] | None = None,
+        crash_library: Path | None = None,
     ) -> None:
         super().__init__(name, folder, program, fake_clock)
         self._reaper = reaper
@@ -152,6 +155,7 @@ class ProcessRunner(LocalRunner):
         self._points = points
         self._traces_files = traces_files
         self._await_tracer = await_tracer
+        self._crash_library = crash_library
         self._start: Start | None = None
         """the latest start in the footprint; None for Splitbrain's own host"""
         self._data = folder / "data"
@@ -159,7 +163,8 @@ class ProcessRunner(LocalRunner):
         """in the environment of all the node's processes, even of those that leave its process group"""
         self._enter = [] if namespace is None else namespace.prefix
         self._network = "" if namespace is None else namespace.network
-        helpers = (self._enter and shutil.which(self._enter[0]), *(fake_clock.files if fake_clock else ()))
+        clock_files = fake_clock.files if fake_clock else ()
+        helpers = (self._enter and shutil.which(self._enter[0]), crash_library, *clock_files)
         self.footprint.helpers.update(os.path.realpath(path) for path in helpers if path)
         self._process: subprocess.Popen[bytes] | None = None
         """the first process. It is reaped only when the node has ended, so that its pid keeps naming its group"""
@@ -288,7 +293,8 @@ class ProcessRunner(LocalRunner):
 
     def _environment(self) -> dict[str, str]:
         clock = {} if self.fake_clock is None else self.fake_clock.environment()
-        return {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
+        variables = {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
+        return with_stacks(variables, self._crash_library)
 
     def _prepare_child(self, watch: Callable[[], None] | None) -> None:
         if self._namespace is not None:

@@ -44,24 +44,23 @@ def test_a_node_that_served_again_has_crashed(tmp_path):
     run.fault(1, 6 * S, "stop", "pause", targets=["n1"])
     write_real(run, tmp_path, invalid("startup", Anomaly("panic", [], [exited], data={"node": "n0"})))
     title = assert_supported(tmp_path).title
-    assert mentions(title, "During a pause", "n1", "n0 crashed", "134")
+    assert mentions(title, "During a pause", "n1", "n0 crashed", "SIGABRT")
     assert not mentions(title, "power")
 
 
 @pytest.mark.parametrize(("status", "name"), [(-11, "SIGSEGV"), (-200, "signal 200")])
 @pytest.mark.parametrize("last_line", ["", ": removed an orphan segment"])
-def test_a_fatal_signal_is_named_before_the_last_log_line(tmp_path, status, name, last_line):
+def test_a_fatal_signal_is_not_named_after_the_last_log_line(tmp_path, status, name, last_line):
     told = assert_supported(dead_node(tmp_path, f"exited with status {status}{last_line}"))
-    before, _, after = told.title.partition(name)
-    assert mentions(before, "n0 could not start")
-    assert last_line in after
+    assert mentions(told.title, "n0 could not start", name)
+    assert "orphan" not in told.title
     assert str(status) not in "".join(told.lines())
 
 
 @pytest.mark.parametrize("middle", [f'"{"7c5a8b44 " * 20}"', "while reading " * 14])
 def test_a_long_error_is_whole_only_in_its_event(tmp_path, middle):
     error = f"corrupted config {middle.strip()} at load.c:1043"
-    told = assert_supported(dead_node(tmp_path, f"exited with status -11: {error}"))
+    told = assert_supported(dead_node(tmp_path, f"exited with status 1: {error}"))
     assert mentions(told.title, "corrupted config", "load.c:1043")
     assert "7c5a8b44" not in told.title
     assert [error in line for line in told.lines()].count(True) == 1
