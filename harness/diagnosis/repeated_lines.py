@@ -85,7 +85,8 @@ def logged_errors(case: Case) -> list[LoggedError]:
     if case.directory is None or not case.is_real:
         return []
     injected = [one for one in faults(of_nemesis(case.history)) if one.start is not None]
-    errors = [line for line in logs.lines(case.directory, around=case.end) if line.is_error]
+    # The logs are read only if there was a heal.
+    errors = (line for line in logs.lines(case.directory, around=case.end) if line.is_error)
     lasting = _lasting(errors, Timeline(injected), case.end, case.directory)
     return [*_by_template(lasting, case)][:ERRORS_MAX]
 

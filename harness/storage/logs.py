@@ -7,7 +7,9 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import lru_cache
 from itertools import accumulate
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,7 +20,7 @@ from harness.storage.json_file import read_json
 from harness.storage.shrunk import FOLDER
 from harness.storage.stack_traces import stack_traces
 from harness.storage.store import write_atomic
-from splitbrain_io.log_lines import COLOUR, template
+from splitbrain_io.log_lines import COLOUR, ZEROS, template
 
 LOG_FILE, TIMES_FILE, TEMPLATES_FILE = "stderr.log", "log-times.json", "log-templates.jsonl"
 BYTES_MAX, LINE_BYTES = 16 << 20, 2000
@@ -49,7 +51,12 @@ class LogLine(NamedTuple):
 
     @property
     def is_error(self) -> bool:
-        return bool(self.frames or ERROR_LEVEL.search(self.text))
+        return bool(self.frames) or _has_error_level(self.text.translate(ZEROS))
+
+
+@lru_cache(maxsize=1024)
+def _has_error_level(line: bytes) -> bool:
+    return ERROR_LEVEL.search(line) is not None
 
 
 class Templates(msgspec.Struct):
@@ -120,7 +127,7 @@ def _lines_of(node: str, path: Path, part: range) -> Iterator[LogLine]:
         following = trace.stop if trace else at + 1
         shown = trace.exception if trace else text
         if words := template(shown) or (template(text) if trace else ""):
-            sample = bisect_left(sizes, offsets[at] + 1, key=lambda pair: pair[1])
+            sample = bisect_left(sizes, offsets[at] + 1, key=itemgetter(1))
             time = sizes[sample][0] if sample < len(sizes) else None
             frames = tuple(texts[at:following]) if trace else ()
             yield LogLine(node, skipped + at + 1, time, shown, words, frames)
