@@ -121,6 +121,8 @@ def _absence(experiments: Experiments, tested: Sequence[str]) -> str:
     """Say what became of the replays that lacked one of the ``tested`` types."""
     replays = min((experiments.without(name) for name in tested), key=len)
     counted = prose.count(len(replays), "replay")
+    if experiments.until_s is not None:
+        counted += f" of the first {experiments.until_s} s"
     if len(tested) > 1:
         return f"with each type removed in turn, this anomaly did not recur in at least {counted} each"
     lacked = "any fault" if len(experiments.types) > 1 and not any(one.kept for one in replays) else "them"

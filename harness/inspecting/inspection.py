@@ -6,12 +6,13 @@ import os
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from msgspec.structs import replace
 
+from checkers.honest_trace import liars
+from checkers.record import TraceEvent
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import Findings, findings
 from harness.diagnosis.message_flow import focus_ns
@@ -22,11 +23,12 @@ from harness.inspecting.step_taps import DebuggingTap, StateTap
 from harness.running.replay import in_original_directory, load_spec, recorded_plan, recorded_verdict
 from harness.running.run import Recording
 from harness.sim.environment import drive
-from harness.sim.tap import Reached, Tap
+from harness.sim.tap import UNTOLD, Reached, Tap
 from harness.storage import run_reader
 from harness.storage.messages_file import ALTERED_FILE, MESSAGES_FILE, Activity, read_messages, write_messages
 from harness.storage.run_reader import Run
 from harness.storage.steps_file import STEPS_FILE, Blame, read_steps, write_steps
+from harness.storage.trace_file import TraceFile
 
 DETAILED_BEFORE, DETAILED_AFTER = 2_000, 300
 """changes of state are recorded for so many activities before and after the violation, or the end of the run"""
@@ -37,18 +39,28 @@ WHOLE_MAX = 30_000
 """of a run with more steps of the simulator, a report records only the periods around the evidence"""
 
 
-def _replayed(folder: Path, tap: Tap) -> Tap:
+def _replayed(folder: Path, tap: Tap, *, checks_steps: bool = True) -> Tap:
+    def drive_unchecked(*arguments: Any) -> NoReturn:
+        drive(*arguments, tap=tap, checks_steps=checks_steps)  # type: ignore[misc]
+        raise Reached
+
     planned = recorded_plan(folder)
-    planned.environment = replace(planned.environment, drive=partial(drive, tap=tap))
+    planned.environment = replace(planned.environment, drive=drive_unchecked)
     with suppress(Reached):
         Recording(planned, None).make(None)
     return tap
 
 
-def _whole(folder: Path, tap: Tap) -> Tap:
-    if _replayed(folder, tap).is_over():
-        raise UsageError(f"{folder}: timed out while recording the run's messages")
-    return tap
+def _recorded(run: Run, tap: Tap, last: TraceEvent | None) -> int | None:
+    """Replay a run up to the step of the event ``last``, or else to its end. Return the simulator's hash there."""
+    # Invariants that held have no effect on a run, but take a quarter of its time.
+    has_held = any(result.checker == "invariants" and result.verdict == "valid" for result in run.results)
+    _replayed(run.folder, tap, checks_steps=not has_held)
+    if last is not None:
+        return tap.hash_at_until
+    if tap.is_over():
+        raise UsageError(f"{run.folder}: timed out while recording the run's messages")
+    return tap.world.hash
 
 
 def activities(folder: Path, ends: Callable[[], bool] | None = None) -> list[Activity]:
@@ -109,8 +121,12 @@ def _record(
     """Replay a run once to choose steps, and again to look into them. Only a whole record of messages is stored."""
     folder, case = run.folder, of_run(run)
     found = findings(case, [])
-    first = _whole(folder, Tap(ends=ends, periods=None if is_whole else _periods(run, found)))
-    if run.summary.get("world", {}).get("hash", first.world.hash) != first.world.hash:
+    periods = None if is_whole else _periods(run, found)
+    last = _event_after(run, periods) if periods else None
+    until = None if last is None else last.step
+    first = Tap(until=until, ends=ends, periods=periods)
+    first_hash = _recorded(run, first, last)
+    if first_hash != (run.summary.get("world", {}).get("hash", first_hash) if last is None else last.hash):
         raise UsageError(
             f"{folder}: the replay differs from the original run, so the code has changed or is not "
             "deterministic; run the test again"
@@ -123,9 +139,9 @@ def _record(
     chosen = steps_to_failure(first.activities, found, limit, blame) if limit else None
     steps = chosen.steps if chosen else []
     options = {"detailed": detailed} if is_whole else {"periods": ()}
-    second = _whole(folder, StateTap(steps, ends=ends, **options))
+    second = StateTap(steps, until=until, ends=ends, **options)
+    is_faithful = _recorded(run, second, last) == first_hash  # a user's ``__repr__`` may have side effects
     second.finish()
-    is_faithful = second.world.hash == first.world.hash  # a user's ``__repr__`` may have side effects
     recorded = (second if is_faithful else first).activities
     if is_whole:
         write_messages(folder, recorded)
@@ -140,6 +156,15 @@ def _periods(run: Run, found: Findings) -> list[range]:
     times = moments(found)
     length = world["virtual_ns"] * WHOLE_MAX // world["steps"] // max(len(times), 1)
     return [range(time - length * 3 // 4, time + length // 4 + 1) for time in times]
+
+
+def _event_after(run: Run, periods: Sequence[range]) -> TraceEvent | None:
+    """Return a trace event after the periods, at which a replay may end; None if the rest of the run is needed."""
+    trace = run.folder / "trace.jsonl"
+    if not trace.is_file() or liars(run.history):  # the report lists all their altered messages
+        return None
+    end = max(period.stop for period in periods)
+    return next((event for event in TraceFile(trace) if event.time >= end and event.kind not in UNTOLD), None)
 
 
 def _detailed(found: Sequence[Activity], time_ns: int) -> range:

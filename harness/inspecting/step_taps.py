@@ -12,7 +12,7 @@ from harness.inspecting.call_log import logging_calls
 from harness.inspecting.whole_state import OUTBOX, TEXT_MAX, whole_state
 from harness.sim.state_changes import text_of
 from harness.sim.step_faults import tag_of
-from harness.sim.tap import Handler, Reached, Tap, TappedNode
+from harness.sim.tap import Handler, HostState, Reached, Tap, TappedNode
 from harness.storage.steps_file import Patch, Step
 from nodes import kernel
 
@@ -33,14 +33,16 @@ class StateTap(Tap):
         self._open: list[Step] = []
         self._described: dict[str, dict[str, str]] = {}
         self._last_cores: dict[str, object] = {}
-        self._acted: dict[str, dict[str, str]] = {}
+        self._acted: dict[str, HostState] = {}
         """the nodes that have acted since they were described, with the state of their hosts"""
 
     def handler(self, node: TappedNode, call: Handler) -> Handler:
         self._advance(self.world.steps)
         self._last_cores[node.name] = node.outer_core
-        step = next((step for step in self._open if step.node == node.name), None)
-        return call if step is None else partial(_recorded, step, call)
+        for step in self._open:
+            if step.node == node.name:
+                return partial(_recorded, step, call)
+        return call
 
     def acted(self, node: TappedNode) -> None:
         self._advance(self.world.steps)
@@ -70,7 +72,7 @@ class StateTap(Tap):
         if node not in self._acted:
             return {}
         before = self._described.get(node, {})
-        after = self._described[node] = self._acted.pop(node)
+        after = self._described[node] = self._acted.pop(node).described()
         try:
             after |= whole_state(self._last_cores.get(node))
         except Exception as e:  # noqa: BLE001  a user's container or attribute must not change the run

@@ -2,32 +2,45 @@
 
 A type is dropped for good once the failure recurs without it. Removing a fault also shifts the timing of everything
 after it, so a replay can pass by chance. Each type that remains is therefore removed again with other seeds.
+If the failure came early in a long run, the replays end once they have lasted twice as long as it took.
 """
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from itertools import takewhile
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
+from checkers import history, lost_disks
+from checkers.honest_trace import HonestTrace
+from checkers.record import Record
 from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import is_follow_up, type_name
 from harness.diagnosis.findings import findings
 from harness.diagnosis.nearby_faults import fault_types
+from harness.diagnosis.sequence.anchors import moments
 from harness.diagnosis.severity import signatures
-from harness.errors import HarnessError, UsageError
-from harness.planning.plan import make_plan
+from harness.errors import EarlyEndError, HarnessError, UsageError
+from harness.planning.checker_options import options_of
+from harness.planning.environment import Cluster, Environment
+from harness.planning.plan import Plan, make_plan
 from harness.planning.rounds import rounds_of
-from harness.planning.spec import RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from harness.running.replay import SCHEDULE_FILE, in_original_directory, load_spec
 from harness.running.run import Recording
+from harness.running.verdict.checking import run_checkers
+from harness.running.verdict.cut_off_runs import cut_off_options, without_liveness
 from harness.storage import run_reader
 from harness.storage.experiments import Experiments, Replay, read_experiments, write_experiments
 from harness.storage.shrunk import FOLDER, read_shrunk
+from harness.storage.trace_file import TraceFile
 from nemeses.fault import Fault, Trigger
 from nemeses.schedule import Schedule
 from nemeses.types.kill import NEVER_STARTS
@@ -39,7 +52,13 @@ SEEDS = 3
 """how many replays are made without a type of fault"""
 SEEDS_IF_AMBIGUOUS = 6
 """the same while several types remain"""
+REPLAY_S_MIN = 10
+"""no replay is cut off before this simulated second"""
 NEVER = Trigger("no such event")
+
+
+class _CutOffError(EarlyEndError):
+    """A replay has lasted long enough."""
 
 
 def budget_s() -> float:
@@ -77,15 +96,35 @@ def experiment(directory: Path) -> bool:
     until = time.process_time() + seconds
     # A replay that the harness cannot execute or check says nothing about the failure.
     with in_original_directory(made_by), suppress(UsageError, HarnessError):
+        enough_s = max(REPLAY_S_MIN, math.ceil(2 * moments(found)[-1] / SECOND))
+        if enough_s < spec.time_limit and _shows(
+            directory, make_plan(spec, schedule), experiments.sign, enough_s
+        ):
+            experiments.until_s = enough_s
         for kept, offset in _trials(experiments):
             if time.process_time() >= until:
                 break
             seed = spec.seed + offset
-            replay = _replay(replace(spec, seed=seed), schedule, kept, experiments.sign)
+            replay = _replay(replace(spec, seed=seed), schedule, kept, experiments)
             experiments.replays.append(replay)
     if experiments.replays:
         write_experiments(directory, experiments)
     return bool(experiments.replays)
+
+
+def _shows(directory: Path, planned: Plan, sign: str, until_s: int) -> bool:
+    """Return whether the stored run would have shown its failure if it had been cut off at ``until_s``."""
+
+    def is_early(record: Any) -> bool:
+        return bool(record.time < until_s * SECOND)
+
+    ops = list(takewhile(is_early, history.read(directory / "history.jsonl")))
+    events = list(takewhile(is_early, TraceFile(directory / "trace.jsonl")))
+    options = options_of(planned) | cut_off_options(ops)
+    record = Record(ops, HonestTrace(events), planned.spec.member_names(), options)
+    checker = sign.rpartition(":")[0]
+    results = run_checkers([checker], lost_disks.inputs(record, planned.workload.sees)(checker))
+    return sign in signatures(without_liveness(results))
 
 
 def _trials(experiments: Experiments) -> Iterator[tuple[list[str], int]]:
@@ -98,17 +137,39 @@ def _trials(experiments: Experiments) -> Iterator[tuple[list[str], int]]:
             yield [name for name in experiments.remaining if name != removed], offset
 
 
-def _replay(spec: RunSpec, schedule: Schedule, kept: list[str], sign: str) -> Replay:
+def _replay(spec: RunSpec, schedule: Schedule, kept: list[str], experiments: Experiments) -> Replay:
     planned = make_plan(spec, schedule)
     planned.schedule = Schedule(faults=[_unless_removed(fault, kept) for fault in planned.schedule.faults])
-    recording = Recording(planned, None)
-    recording.make(None)
-    shown = signatures(recording.results())
-    if sign in shown:
+    if experiments.until_s is not None:
+        planned.environment = _cutting_off(planned.environment, experiments.until_s)
+    try:
+        shown = signatures(Recording(planned, None).make_and_check(None))
+    except _CutOffError:
+        shown = []
+    if experiments.sign in shown:
         return Replay(kept, spec.seed, "same failure")
     if shown:
         return Replay(kept, spec.seed, "other failure", shown[0])
     return Replay(kept, spec.seed, "no failure")
+
+
+def _cutting_off(environment: Environment, until_s: int) -> Environment:
+    """Return an environment whose runs raise ``_CutOffError`` at this simulated second."""
+
+    async def cut_off(cluster: Cluster) -> None:
+        await cluster.sleep_until(until_s * SECOND)
+        raise _CutOffError("the replay has lasted long enough")
+
+    def drive(*arguments: Any) -> dict[str, Any]:
+        *others, main = arguments
+
+        async def limited(cluster: Cluster) -> None:
+            cluster.spawn(cut_off(cluster))
+            await main(cluster)
+
+        return environment.drive(*others, limited)  # type: ignore[call-arg]
+
+    return replace(environment, drive=drive)
 
 
 def _unless_removed(fault: Fault, kept: Collection[str]) -> Fault:

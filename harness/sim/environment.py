@@ -8,6 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from msgspec.structs import replace
+
 from harness.alarms import looking
 from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
@@ -54,6 +56,8 @@ def drive(
     early: Observer,
     main: Callable[[Cluster], Coroutine[Any, Any, None]],
     tap: Tap | None = None,
+    *,
+    checks_steps: bool = True,
 ) -> dict[str, Any]:
     """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen, and ``tap`` all steps."""
     del folder
@@ -61,7 +65,7 @@ def drive(
     probes.attach()
     cluster = SimCluster(
         subject.spec,
-        subject.system,
+        subject.system if checks_steps else replace(subject.system, step_invariants=()),
         subject.streams,
         trace,
         [*observers, early, *([tap.observe] if tap else [])],

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -47,7 +49,8 @@ class Tap:
         periods: Sequence[range] | None = None,
     ) -> None:
         self._ends = ends
-        self._periods = periods
+        self._periods = None if periods is None else deque(sorted(periods, key=attrgetter("start")))
+        """those that are not over"""
         self.activities: list[Activity] = []
         self.altered: list[Activity] = []
         """the messages that Byzantine nodes altered, also outside the periods"""
@@ -55,11 +58,15 @@ class Tap:
         self.nodes: dict[str, TappedNode] = {}
         self.links: list[TappedLink] = []
         self.world: World
+        self.hash_at_until: int | None = None
+        """the simulator's hash in the step ``until``, if that traced an event"""
         self._until = until
         self._cores: dict[str, object] | None = None
 
     def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
         """Return the makers of nodes and links. ``bytes_s`` is the bandwidth of a link, or 0 for no limit."""
+        if self._periods is not None and not self._periods:
+            return partial(TappedNode, self), partial(NarrowLink, bytes_s) if bytes_s else SimLink
         link = partial(TappedNarrowLink, self, bytes_s) if bytes_s else partial(TappedLink, self)
         return partial(TappedNode, self), link
 
@@ -72,23 +79,32 @@ class Tap:
 
     @property
     def is_recording(self) -> bool:
-        return self._periods is None or any(self.world.time in period for period in self._periods)
+        periods = self._periods
+        if not periods:
+            return periods is None
+        time = self.world.time
+        while periods and periods[0].stop <= time:
+            periods.popleft()
+        return bool(periods) and periods[0].start <= time
 
     def activity(self, kind: str, src: str, **fields: Any) -> Activity:
         return Activity(time_ns=self.world.time, step=self.world.steps, kind=kind, src=src, **fields)
 
     def add(self, activity: Activity, fate: str = "") -> None:
-        now = self.world
+        """Record an activity. A message that was sent outside the periods is its own body until then."""
         if self.is_recording:
+            now, body = self.world, activity.body
+            body = body if type(body) is dict else _plain(body)
             self.activities.append(
-                msgspec.structs.replace(activity, time_ns=now.time, step=now.steps, fate=fate)
+                msgspec.structs.replace(activity, time_ns=now.time, step=now.steps, body=body, fate=fate)
             )
 
     def observe(self, _index: int, _time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        if kind == "synced":
-            data = {"token": self.nodes[node].synced}
+        if self.world.steps == self._until:
+            self.hash_at_until = self.world.hash
         if kind not in UNTOLD and self.is_recording:
-            self.add(self.activity(kinds.TRACE, node, type=kind, body=_plain(data)))
+            body = {"token": self.nodes[node].synced} if kind == "synced" else _plain(data)
+            self.add(self.activity(kinds.TRACE, node, type=kind, body=body))
 
     def finish(self) -> None:
         """Add the messages that no node had handled when the run ended."""
@@ -129,6 +145,21 @@ def _plain(value: Any) -> dict[str, Any]:
     return plain if isinstance(plain, dict) else {"value": plain}
 
 
+class HostState(msgspec.Struct):
+    """What a host holds for its core."""
+
+    is_up: bool
+    timers: list[Any]
+    unsynced: list[tuple[int, int]]
+
+    def described(self) -> dict[str, str]:
+        return {
+            "(process)": "running" if self.is_up else "down",
+            "(timers)": ", ".join(sorted(str(name) for *_, name in self.timers)) or "none",
+            "(unsynced writes)": ", ".join(f"#{token}" for token, _ in self.unsynced) or "none",
+        }
+
+
 class TappedNode(SimNode):
     def __init__(self, tap: Tap, world: World, name: str, *arguments: Any, **options: Any) -> None:
         super().__init__(world, name, *arguments, **options)
@@ -150,20 +181,17 @@ class TappedNode(SimNode):
         """The core with the wrappers that sign its messages or make it Byzantine."""
         return self._core
 
-    def host_state(self) -> dict[str, str]:
-        """Describe what the host holds for the core."""
-        return {
-            "(process)": "running" if self.up else "down",
-            "(timers)": ", ".join(sorted(str(name) for *_, name in self.timers.pending())) or "none",
-            "(unsynced writes)": ", ".join(f"#{token}" for token, _ in self._written) or "none",
-        }
+    def host_state(self) -> HostState:
+        return HostState(self.up, list(self.timers.pending()), list(self._written))
 
-    def sending(self, kind: str, dst: str, type_: str, body: dict[str, Any]) -> Activity:
+    def sending(self, kind: str, dst: str, type_: str, body: Any) -> Activity:
         unsynced = self._written[-1][0] if self._written else 0
         world = self._world
-        return self._tap.activity(
-            kind,
-            self.name,
+        return Activity(
+            time_ns=world.time,
+            step=world.steps,
+            kind=kind,
+            src=self.name,
             dst=dst,
             type=type_,
             body=body,
@@ -204,8 +232,10 @@ class TappedNode(SimNode):
         super().request(client, msg_id, body)
 
     def _replied(self, reply: Callable[..., None], node: str, client: str, msg_id: int, body: Any) -> None:
-        fields = {**_plain(body), "in_reply_to": msg_id}
-        self._tap.add(self.sending(kinds.REPLY, client, str(fields.pop("type", "")), fields), kinds.DELIVERED)
+        if self._tap.is_recording:
+            fields = {**_plain(body), "in_reply_to": msg_id}
+            type_ = str(fields.pop("type", ""))
+            self._tap.add(self.sending(kinds.REPLY, client, type_, fields), kinds.DELIVERED)
         reply(node, client, msg_id, body)
 
     def _step(self, call: Callable[..., list[Any]], *event: kernel.Event) -> None:
@@ -214,7 +244,7 @@ class TappedNode(SimNode):
             return
         if event and type(event[0]) is kernel.Timer:
             tap.add(tap.activity(kinds.TIMER, self.name, type=event[0].name))
-        else:
+        elif self.arrived:
             self._list_arrived(kinds.DELIVERED)
         is_restart = self._state is not None and bool(event) and type(event[0]) is kernel.Start
         is_detailed = self._world.steps in tap.detailed
@@ -235,9 +265,10 @@ class TappedNode(SimNode):
                 self._tap.add(self._tap.activity(kinds.STATE, self.name, body=changed))
 
     def _persist(self, effect: kernel.Persist) -> None:
-        records = [{tag_of(type(record)): _plain(record)} for record in effect.records]
-        body = {"token": effect.token, "records": records, **({} if effect.sync else {"sync": False})}
-        self._tap.add(self._tap.activity(kinds.WRITE, self.name, body=body))
+        if self._tap.is_recording:
+            records = [{tag_of(type(record)): _plain(record)} for record in effect.records]
+            body = {"token": effect.token, "records": records, **({} if effect.sync else {"sync": False})}
+            self._tap.add(self._tap.activity(kinds.WRITE, self.name, body=body))
         super()._persist(effect)
 
     def _release(self, token: int) -> int:
@@ -279,15 +310,17 @@ class TappedLink(SimLink):
             self._sent(message, int(time is not None))
 
     def _sent(self, message: Any, copies: int) -> None:
-        sent = self._tap.nodes[self.src].sending(
-            kinds.MESSAGE, self.dst, tag_of(type(message)), _plain(message)
-        )
+        body = _plain(message) if self._tap.is_recording else message
+        sent = self._tap.nodes[self.src].sending(kinds.MESSAGE, self.dst, tag_of(type(message)), body)
         self.flying += [(message, sent)] * copies
         if not copies:
             self._tap.add(sent, kinds.DROPPED)
 
     def _landed(self, message: Any) -> Activity:
-        return self.flying.pop(next(n for n, (one, _) in enumerate(self.flying) if one is message))[1]
+        position = 0
+        while self.flying[position][0] is not message:
+            position += 1
+        return self.flying.pop(position)[1]
 
     def discard(self, message: Any) -> None:
         super().discard(message)

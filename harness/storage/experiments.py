@@ -31,6 +31,8 @@ class Experiments(msgspec.Struct, kw_only=True):
     sign: str
     types: list[str]
     replays: list[Replay] = []
+    until_s: int | None = None
+    """the simulated second at which each replay ended, if that was before the run's end"""
 
     @property
     def remaining(self) -> list[str]:

@@ -9,6 +9,7 @@ import pytest
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from harness.shrinking import experiments
 from harness.shrinking.experiments import BUDGET_VARIABLE, SEEDS, experiment
 from harness.storage.experiments import EXPERIMENTS_FILE, read_experiments
 from nemeses.fault import Fault
@@ -26,7 +27,8 @@ def unlimited(monkeypatch):
 
 
 def failing(directory: Path, *faults: Fault, **fields) -> Path:
-    spec = RunSpec(system="gossip", nodes=3, time_limit=1, rate=40, seed=1, faults=list(faults), **fields)
+    fields = {"time_limit": 1, **fields}
+    spec = RunSpec(system="gossip", nodes=3, rate=40, seed=1, faults=list(faults), **fields)
     assert execute(spec, directory, report=False).verdict == "invalid"
     return directory
 
@@ -46,6 +48,23 @@ def test_no_type_remains_if_the_failure_needs_no_fault(tmp_path):
     run = failing(tmp_path, CLOCK, workload="register", checkers=["linearizability"])
     experiment(run)
     assert read_experiments(run).remaining == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "until_s"),
+    [
+        ({"workload": "register", "checkers": ["linearizability"]}, 1),
+        ({"workload": "or-set"}, None),  # only its final reads show the failure
+    ],
+)
+def test_replays_end_early_only_if_the_failure_shows_by_then(tmp_path, monkeypatch, fields, until_s):
+    monkeypatch.setattr(experiments, "REPLAY_S_MIN", 1)
+    monkeypatch.setattr(experiments, "SEEDS", 1)
+    monkeypatch.setattr(experiments, "moments", lambda _: [0])
+    run = failing(tmp_path, LIARS, time_limit=1.1, **fields)
+    experiment(run)
+    found = read_experiments(run)
+    assert (found.until_s, found.remaining) == (until_s, [] if until_s else ["byzantine"])
 
 
 def test_no_replay_begins_after_the_time_limit(tmp_path, monkeypatch):
