@@ -72,6 +72,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/gating",
         "harness/hunting",
         "harness/executing/jobs.py",
+        "harness/executing/executor.py",
         "harness/executing/time_and_memory_limits.py",
         "harness/campaigns/calibration/recovery_time.py",
         "harness/running/recording/resource_use.py",
@@ -102,6 +103,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "time.sleep": (
         "harness/vm/machine.py",
+        "harness/executing/executor.py",
         "harness/gating/versions/builds.py",
         "harness/live",
         "nodes/replica.py",

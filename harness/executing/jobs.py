@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Protocol, Self
+from typing import Any, NamedTuple, Protocol, Self
 
 import msgspec
 
@@ -68,6 +68,10 @@ class Job(msgspec.Struct, frozen=True):
     """The campaign calls the run's ``bin`` by this name. If it is empty, the file name is used."""
     reports_valid: bool = True
     """If this is false, a valid run gets no HTML report."""
+    is_explained: bool = True
+    """If this is false, no run gets an HTML report, and the steps of a failed one are not recorded."""
+    is_alone: bool = False
+    """The run executes in the command's own process, while no other cluster is running."""
 
     @property
     def name(self) -> str:
@@ -79,12 +83,24 @@ class Job(msgspec.Struct, frozen=True):
 
 
 def standalone_job(
-    spec: RunSpec, parent: Path, name: str, *, delay_s: float = 0.0, within_s: float = math.inf
+    spec: RunSpec,
+    parent: Path,
+    name: str,
+    *,
+    delay_s: float = 0.0,
+    within_s: float = math.inf,
+    is_explained: bool = True,
 ) -> Job:
     """Return the job of a run that belongs to no campaign. It keeps all its files in ``parent / name``."""
     planned = Planned(number=0, cell=0, group="", expect="valid", spec=spec)
     return Job(
-        planned, folder=str(parent / name), relative=name, keep="all", delay_s=delay_s, within_s=within_s
+        planned,
+        folder=str(parent / name),
+        relative=name,
+        keep="all",
+        delay_s=delay_s,
+        within_s=within_s,
+        is_explained=is_explained,
     )
 
 
@@ -94,6 +110,13 @@ class Batch(msgspec.Struct, frozen=True):
     name: str
     work: Callable[[], Any]
     spec: RunSpec
+
+
+class Metered(NamedTuple):
+    """A batch that starts a real cluster may return its result like this, which tells how many such clusters fit."""
+
+    value: Any
+    use: Use
 
 
 class JobError(msgspec.Struct, frozen=True):
@@ -130,7 +153,7 @@ def make_with_steps(job: Job, directory: Path) -> Entry | JobError:
     if isinstance(entry, JobError):
         return entry
     is_from_hunt = bool(entry.recipe)  # A hunt records steps later, and only for the failures that it prints.
-    if entry.verdict == "invalid" and job.spec.simulated and not is_from_hunt:
+    if entry.verdict == "invalid" and job.spec.simulated and job.is_explained and not is_from_hunt:
         with suppress(SpentError, UsageError), within(job.limits):  # The verdict stands without the steps.
             record_steps(directory)
     is_planned = job.planned.number >= 0  # The reruns of known failures have negative numbers.
@@ -271,7 +294,7 @@ def _execute_control(job: Job, directory: Path) -> Control:
 
 def with_report(job: Job, result: Entry | JobError) -> Entry | JobError:
     """Write the report of a run that has ended. Return its ``result``, or the error that writing caused."""
-    if isinstance(result, JobError):
+    if isinstance(result, JobError) or not job.is_explained:
         return result
     if result.verdict == "valid" and not job.reports_valid:
         return result

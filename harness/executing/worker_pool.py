@@ -14,14 +14,15 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from multiprocessing.connection import Connection
 from threading import Event, Lock, Thread
-from typing import Any, Self, TypeVar
+from types import TracebackType
+from typing import Any, Protocol, Self, TypeVar
 
-from harness.executing.jobs import Batch, DiedError, Job, attempt
+from harness.executing.jobs import Batch, DiedError, Job, JobError, attempt
 from harness.live.cut_off import cut_off_when
 from harness.live.faults import lazyfs
 from harness.live.forking import Forked, ForkServer
@@ -31,12 +32,44 @@ from splitbrain_io.platforms import is_linux
 T = TypeVar("T")
 A = TypeVar("A")
 
+TRIES = 3
+"""A job whose worker process dies is tried this many times in all."""
 IDLE_S = 60.0
 """A worker exits if it gets nothing to do for this many seconds."""
 EXIT_S = 2.0
 """An idle worker is killed if it takes longer to exit, as when a client library waits for a dead server."""
 _STARTING = Lock()
 """Workers are spawned under this lock, so that none inherits the pipe of another."""
+
+
+class WorkerPool(Protocol):
+    """A pool of worker processes that execute runs. Leaving the ``with`` block shuts it down."""
+
+    def __enter__(self) -> Self: ...
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None: ...
+
+    def capacity(self) -> int:
+        """Return how many runs the pool can currently have in flight."""
+
+    def machines_for(self, spec: RunSpec) -> int:
+        """Return how many of the pool's machines have what this run on a real cluster needs."""
+
+    def begin(self, job: Job | Batch) -> Future[Any]:
+        """Submit a job to a worker."""
+
+    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
+        """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
+
+        Raises DiedError if the worker died, and UsageError if the pool has become unusable.
+        """
+
+
+def after_deaths(error: DiedError) -> JobError:
+    """Return the result of a job whose worker has died in every try."""
+    return JobError(f"{error} (tried {TRIES} times)", traceback="")
 
 
 class IdleExitError(DiedError):
@@ -205,6 +238,17 @@ class LocalPool:
     def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
         del job
         return future.result()
+
+    def together(self, jobs: Sequence[Job | Batch], at_once: int) -> list[Any]:
+        """Execute jobs, so many ``at_once``, and return their results."""
+        with ThreadPoolExecutor(at_once, "splitbrain-together") as threads:
+            return list(threads.map(self._execute, jobs))
+
+    def _execute(self, job: Job | Batch, tries: int = TRIES) -> Any:
+        try:
+            return self.result_of(job, self.begin(job))
+        except DiedError as error:
+            return self._execute(job, tries - 1) if tries > 1 else after_deaths(error)
 
 
 def _attempt_in_worker(job: Job | Batch) -> Any:

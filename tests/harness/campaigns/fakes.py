@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from pathlib import Path
 from threading import current_thread, main_thread
-from typing import Any, Self
+from typing import Any
 
 import msgspec
 import pytest
@@ -14,6 +14,7 @@ import pytest
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
 from harness.executing.jobs import Batch, Job, attempt
+from harness.executing.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import Use
 from harness.running.run import Outcome
@@ -53,33 +54,20 @@ def install(
     return made
 
 
-class ThreadPool:
+class ThreadPool(LocalPool):
     """A worker pool of threads, in which the fake of ``install`` is in force."""
-
-    def __init__(self, runs: int) -> None:
-        self._runs = runs
-        self._threads = ThreadPoolExecutor(runs)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._threads.shutdown()
-
-    def capacity(self) -> int:
-        return self._runs
 
     def begin(self, job: Job | Batch) -> Future[Any]:
         return self._threads.submit(attempt, job)
-
-    def result_of(self, _: Job | Batch, future: Future[Any]) -> Any:
-        return future.result()
 
 
 def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
     """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
     monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
     monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.executing.executor.LocalPool", ThreadPool)
+    monkeypatch.setattr("harness.executing.tickets.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.executing.tickets.HOLD_S", 0.0)
     monkeypatch.setattr("harness.executing.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
     monkeypatch.setattr("harness.executing.jobs.write_report", lambda *_: None)
 
