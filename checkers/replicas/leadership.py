@@ -25,13 +25,14 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
-from checkers.faults import CLOCK, EXECUTION, LIFE, STABILITY, TIMELY_MESSAGES
+from checkers.faults import CLOCK, EXECUTION, LIFE, STABILITY, TIMELY_MESSAGES, Fault
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
 from checkers.liveness.quorums import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
+from checkers.spans import Spans
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span, widest_span
 
 PATIENCE_S = 2.0
@@ -135,6 +136,7 @@ class Leadership(Stepwise):
         self._local = frozenset(names(self.options, "local_operations"))
         self._one_clock = self.options.get("one_clock", True) is True
         self._nemesis = Disturbances()
+        self._spans = Spans[Fault](())
         self._asked: dict[int | str, Op] = {}
         self._answers: dict[str, list[_Answer]] = {}
         self._reigns: list[_Reign] = []
@@ -225,6 +227,7 @@ class Leadership(Stepwise):
     # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
+        self._spans = Spans((*widest_span(fault, self._end), fault) for fault in self._nemesis.faults())
         replaced = list(self._replaced())
         found = [
             anomaly
@@ -462,11 +465,10 @@ class Leadership(Stepwise):
         self, takes: frozenset[str], first: int, last: int, node: str | None = None
     ) -> Iterator[tuple[int, int]]:
         """Yield the parts of an interval in which no fault with an effect in ``takes`` hit ``node``, or any node."""
-        for start, stop in sorted(
-            widest_span(fault, self._end)
-            for fault in self._nemesis.faults()
-            if not takes.isdisjoint(fault.takes) and (node is None or node in fault.targets)
-        ):
+        for fault in self._spans.during(first, last):
+            if takes.isdisjoint(fault.takes) or (node is not None and node not in fault.targets):
+                continue
+            start, stop = widest_span(fault, self._end)
             if first < start < last:
                 yield first, start
             if start < last:

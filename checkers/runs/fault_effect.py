@@ -16,6 +16,7 @@ A valid verdict has a warning if the cluster did not regain its size after the l
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Any
@@ -25,6 +26,7 @@ from checkers.faults import Fault, faults
 from checkers.formatting import seconds
 from checkers.record import Record
 from checkers.result import Anomaly, Result, Verdict
+from checkers.spans import Spans
 from splitbrain_io.english import count, listing
 
 EFFECTIVE, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
@@ -72,21 +74,25 @@ def outcome(fault: Fault) -> str:
 def outcomes(found: Sequence[Fault]) -> list[str]:
     """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
-    effective = [fault for fault in found if fault.acted]
+    effective = Spans(
+        (fault.start.time, fault.stop.time if fault.stop else sys.maxsize, fault)
+        for fault in found
+        if fault.start is not None and fault.acted
+    )
     return [
         HIDDEN if what == MISSED and not fault.acted and hidden(fault, effective) else what
         for fault, what in zip(found, each, strict=True)
     ]
 
 
-def hidden(fault: Fault, others: Sequence[Fault]) -> bool:
+def hidden(fault: Fault, others: Spans[Fault]) -> bool:
     """Return whether ``others``, the effective faults, masked ``fault`` on all targets, as a kill masks a pause."""
     verified = fault.stop or fault.kept
     if fault.start is None or verified is None or not fault.targets:
         return False
     needs = frozenset(fault.needs)
     hit: set[str] = set()
-    for other in others:
+    for other in others.during(fault.start.time, verified.time):
         if other is fault or other.start is None or needs.isdisjoint(other.takes):
             continue
         ended = other.stop.time if other.stop is not None else verified.time

@@ -7,6 +7,7 @@ started are read from the schedule.
 from __future__ import annotations
 
 import re
+import sys
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import suppress
@@ -20,6 +21,7 @@ import checkers.runs.fault_effect
 from checkers.faults import EXECUTION, LIFE, MESSAGES
 from checkers.record import TraceEvent
 from checkers.result import Result
+from checkers.spans import Spans
 from harness.diagnosis import lost_files, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
@@ -186,8 +188,9 @@ def faults(
     """
     measured = _availability_by_fault(case.results)
     recorded = checkers.faults.faults(of_nemesis(case.history))
+    timed = Spans((event.time, event.time, event) for event in crashes)
     found = [
-        _fault(fault, outcome, measured.get(fault.number, {}), case, crashes, exits)
+        _fault(fault, outcome, measured.get(fault.number, {}), case, timed, exits)
         for fault, outcome in zip(recorded, checkers.runs.fault_effect.outcomes(recorded), strict=True)
     ]
     for one in found:
@@ -200,8 +203,9 @@ def faults(
 def _add_losses(fault: Fault, losses: Sequence[TraceEvent]) -> None:
     """Give a fault and its strikes the next ``unsynced`` event of each target that lost writes."""
     for one in (fault, *fault.strikes):
-        firsts = {event.node: event for event in reversed(losses) if event.time >= (one.start or 0)}
-        one.losses = [firsts[node] for node in one.lost_writes if node in firsts]
+        if one.lost_writes:
+            firsts = {event.node: event for event in reversed(losses) if event.time >= (one.start or 0)}
+            one.losses = [firsts[node] for node in one.lost_writes if node in firsts]
     fault.seen = "; ".join(filter(None, (fault.seen, *map(lost_files.itemized, fault.losses))))
 
 
@@ -217,7 +221,7 @@ def _fault(
     outcome: str,
     measured: dict[str, Any],
     case: Case,
-    crashes: Sequence[TraceEvent],
+    crashes: Spans[TraceEvent],
     exits: Sequence[int],
 ) -> Fault:
     wording = family_words(fault.family)
@@ -285,7 +289,8 @@ def _fault(
     elif not evidence and found.phrase.subject.startswith(("messages ", "some replies")):
         found.phrase = msgspec.structs.replace(found.phrase, verb="were to be")  # nothing counted them
     if fault.family in ("step", "request") and (isinstance(strikes, list) or "steps" in evidence):
-        losses = {(e.node, e.time): n for e in crashes if (n := e.data.get("lost_bytes", 0)) not in harmless}
+        every = crashes.during(0, sys.maxsize)
+        losses = {(e.node, e.time): n for e in every if (n := e.data.get("lost_bytes", 0)) not in harmless}
         with suppress(*_FORMAT_ERRORS):
             if strikes is None:
                 return _with_steps(found, evidence, losses)
@@ -295,7 +300,7 @@ def _fault(
 
 
 def _start(
-    fault: checkers.faults.Fault, case: Case, crashes: Sequence[TraceEvent], exits: Sequence[int]
+    fault: checkers.faults.Fault, case: Case, crashes: Spans[TraceEvent], exits: Sequence[int]
 ) -> int | None:
     """Return when a fault began to act: when its first target was seen to die or to pause, if it does that at once.
 
@@ -305,17 +310,17 @@ def _start(
         return None
     if not {LIFE, EXECUTION} & set(fault.takes) or _is_graceful(fault, case):
         return fault.since
-    during = (e for e in crashes if e.node in fault.targets and fault.since <= e.time <= fault.start.time)
+    during = (e for e in crashes.during(fault.since, fault.start.time) if e.node in fault.targets)
     latest = {e.node: e.time for e in during if (e.kind == "paused") != (LIFE in fault.takes)}
     seen = min(latest.values(), default=fault.since)
     return fault.since if case.is_real and any(fault.since <= time <= seen for time in exits) else seen
 
 
-def _forced(fault: checkers.faults.Fault, case: Case, crashes: Sequence[TraceEvent]) -> list[str]:
+def _forced(fault: checkers.faults.Fault, case: Case, crashes: Spans[TraceEvent]) -> list[str]:
     """Return the targets of a graceful stop that ended by SIGKILL."""
     if fault.start is None or not (case.is_real and _is_graceful(fault, case)):
         return []
-    during = (e for e in crashes if fault.since <= e.time <= fault.start.time)
+    during = crashes.during(fault.since, fault.start.time)
     killed = {e.node for e in during if e.data.get("exit_status") == -SIGKILL}
     return [node for node in fault.targets if node in killed]
 

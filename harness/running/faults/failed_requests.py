@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from checkers.faults import faults
 from checkers.history import NEMESIS, Op
 from checkers.runs.stats import answers
+from checkers.spans import Spans
 
 BEFORE_MAX = 10_000
 """how many ops before the fault are searched for each node's last response"""
@@ -18,14 +19,9 @@ def failed_during(ops: Sequence[Op], fault_ops: Sequence[Op], start: Op) -> int:
     A failure counts if no other fault overlapped the request, and the same node served the last request that it
     completed before the fault.
     """
-    others = [
-        (fault.since, fault.stop.time if fault.stop is not None else ops[-1].time)
-        for fault in faults(fault_ops)
-        if fault.start is not None and fault.start.index != start.index
-    ]
     invoked: dict[object, int] = {}
     was_served: dict[str | None, bool] = {}
-    failed = 0
+    failed: list[tuple[int, int]] = []
     for op in ops[max(0, start.index - BEFORE_MAX) :]:
         if op.process == NEMESIS:
             continue
@@ -34,6 +30,12 @@ def failed_during(ops: Sequence[Op], fault_ops: Sequence[Op], start: Op) -> int:
         elif op.index < start.index:
             was_served[op.node] = answers(op)
         elif not answers(op) and was_served.get(op.node):
-            began = invoked.get(op.process, 0)
-            failed += not any(since <= op.time and began <= until for since, until in others)
-    return failed
+            failed.append((invoked.get(op.process, 0), op.time))
+    if not failed:
+        return 0
+    others = Spans(
+        (fault.since, fault.stop.time if fault.stop is not None else ops[-1].time, fault)
+        for fault in faults(fault_ops)
+        if fault.start is not None and fault.start.index != start.index
+    )
+    return sum(not others.during(began, ended) for began, ended in failed)
