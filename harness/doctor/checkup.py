@@ -9,9 +9,8 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -20,11 +19,11 @@ from checkers import history
 from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
-from harness.executing.admission import SideBySide, most_clusters
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.jobs import Job, JobError, attempt, results
+from harness.executing.executor import ALONE, Executor
+from harness.executing.jobs import Job, JobError, attempt
 from harness.executing.planned_run import Planned
-from harness.executing.worker_pool import LocalPool
+from harness.executing.tickets import Admission
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.preparing import setup_mistakes
@@ -47,13 +46,8 @@ PREPARATION_S = 160.0
 """of this time, the preparation gives a quarter to trials, and a quarter to measuring the recovery time"""
 IMAGES_S = 3600.0
 """the further time for a first start in containers, which may build their images"""
-CLUSTERS_MAX = 4
-GAP_S = 0.5
-"""between the starts of the first clusters"""
 LOG_LINES, LOG_COLUMNS = 6, 240
 TRACEBACK_FILE = "traceback.txt"
-ALONE = "-alone"
-"""ends the name of a second try's directory"""
 LIMITS = "runs are short, so make the limits for snapshots, log segments and compaction small, or none reaches them"
 STARTS = (setup_mistakes.START, setup_mistakes.RESTART)
 FINE = {
@@ -85,7 +79,8 @@ class Checkup:
 
     def __post_init__(self) -> None:
         self._until = time.monotonic() + LIMIT_S
-        self._clusters = 1
+        self._admission = Admission(self.subject.choices.clusters)
+        self._allows_one_cluster = False
         self._shown = 0
         self._examined: list[str] = []
         """the workloads that have had an examination"""
@@ -126,9 +121,9 @@ class Checkup:
         prepared = self._prepared()
         preparation_s = time.monotonic() - began
         space = prepared.space
-        if not spec.simulated:
-            fitting = SideBySide(choices.clusters, prepared.use, most_clusters(spec), nodes=spec.nodes)
-            self._clusters = fitting.limit
+        self._admission.start_s = prepared.trials.start_s
+        if prepared.use is not None:
+            self._admission.capacity.add_use(spec, prepared.use)
         self._try_workloads(prepared)
         if self.separate is not None and not has_problem(self.rows):
             self._begin("running both versions without faults")
@@ -345,63 +340,51 @@ class Checkup:
         if space.base.simulated:
             yield gate_time.simulated_row(self.minimum)
         elif self._timed:
+            clusters = 1 if self._allows_one_cluster else self._admission.at_once(space.base)
             yield gate_time.row(
-                space, self._timed, self._clusters, self.minimum, preparation_s, has_builds=self.has_builds
+                space, self._timed, clusters, self.minimum, preparation_s, has_builds=self.has_builds
             )
         yield Row("limits", Status.NOTE, LIMITS)
 
     def _execute(self, specs: Mapping[str, RunSpec]) -> Iterator[tuple[str, Result]]:
-        """Yield the results of the runs that end in time. One that does not start beside others gets another try."""
-        at_once = min(self._clusters, CLUSTERS_MAX, len(specs))
-        crowded = {}
-        for name, result in self._ended(specs, at_once):
-            if isinstance(result, JobError) and result.at_start and at_once > 1:
-                crowded[name] = result
-            else:
-                yield name, result
-        for name, result in self._ended({name: specs[name] for name in crowded}, 1, ALONE):
-            first = crowded.pop(name)
-            if isinstance(result, Entry) and self._clusters > 1:
-                self._clusters = 1
-                text = (
-                    f"a cluster started alone, but not beside others ({first.message}); "
-                    "if they share a port or a file, declare __splitbrain__ = {'max_clusters': 1}"
-                )
-                self.rows.append(Row("clusters", Status.WARNING, text))
-            yield name, _with_first_error(result, first) if isinstance(result, JobError) else result
-        for name, first in crowded.items():
+        """Yield the results of the runs that end in time."""
+        names = {slug(name): name for name in specs}
+
+        def jobs() -> Iterator[Job]:
+            for name, spec in specs.items():
+                if spec.simulated or time.monotonic() + spec.time_limit < self._until:
+                    self._begin(f"trying {name}")
+                    yield self._job(slug(name), spec)
+
+        is_alone = self._allows_one_cluster or len(specs) == 1
+        with Executor(1, 1 if is_alone else self._admission) as executor:
+            for job, result, _, first_error in executor.each(jobs()):
+                name = names[job.name.removesuffix(ALONE)]
+                if first_error is not None:
+                    self._add_second_try(name, result, first_error)
+                if isinstance(result, Entry):
+                    self._timed.append((job.spec, result.elapsed_s))
+                    result.replay = f"splitbrain replay {short_path(Path(job.folder))}"
+                    yield name, result
+                elif result.usage:
+                    yield name, result if first_error is None else _with_first_error(result, first_error)
+                elif not result.cut_off:
+                    raise self._own_error(job, result)
+
+    def _add_second_try(self, name: str, result: Result, first: JobError) -> None:
+        """Say what became of a cluster that did not start beside others."""
+        if isinstance(result, Entry) and not self._allows_one_cluster:
+            self._allows_one_cluster = True
+            text = (
+                f"a cluster started alone, but not beside others ({first.message}); "
+                "if they share a port or a file, declare __splitbrain__ = {'max_clusters': 1}"
+            )
+            self.rows.append(Row("clusters", Status.WARNING, text))
+        elif isinstance(result, JobError) and result.cut_off:
             text = (
                 f"{name} did not start beside others, and no time was left to try it alone: {first.message}"
             )
             self.rows.append(Row("clusters", Status.WARNING, text))
-
-    def _ended(
-        self, specs: Mapping[str, RunSpec], at_once: int, suffix: str = ""
-    ) -> Iterator[tuple[str, Result]]:
-        """Execute each run in a directory of its name and the ``suffix``."""
-        names = {slug(name) + suffix: name for name in specs}
-
-        def jobs() -> Iterator[Job]:
-            for number, (name, spec) in enumerate(specs.items()):
-                if spec.simulated or time.monotonic() + spec.time_limit < self._until:
-                    self._begin(f"trying {name}")
-                    yield self._job(slug(name) + suffix, spec, GAP_S * number if number < at_once else 0.0)
-
-        with ExitStack() as closing:
-            if self.subject.spec.simulated or not specs:
-                ended: Iterator[tuple[Job, Result]] = ((job, attempt(job)) for job in jobs())
-            else:
-                pool = closing.enter_context(LocalPool(at_once))
-                ended = results(pool, partial(next, jobs(), None))  # type: ignore[assignment]
-            for job, result in ended:
-                if isinstance(result, Entry):
-                    self._timed.append((job.spec, result.elapsed_s))
-                    result.replay = f"splitbrain replay {short_path(Path(job.folder))}"
-                elif result.cut_off:
-                    continue
-                elif not result.usage:
-                    raise self._own_error(job, result)
-                yield names[job.name], result
 
     def _own_error(self, job: Job, failure: JobError) -> HarnessError:
         path = Path(job.folder, TRACEBACK_FILE)
@@ -409,11 +392,11 @@ class Checkup:
         write_atomic(path, failure.traceback)
         return HarnessError(f"while trying {job.name} (see {short_path(path)}), {failure.message}")
 
-    def _job(self, name: str, spec: RunSpec, delay_s: float = 0.0) -> Job:
+    def _job(self, name: str, spec: RunSpec) -> Job:
         planned = Planned(0, 0, "", "valid", spec)
         within_s = self._until - time.monotonic()
         folder = str(self.directory / name)
-        return Job(planned, folder, name, "failing", delay_s=delay_s, within_s=within_s, reports_valid=False)
+        return Job(planned, folder, name, "failing", within_s=within_s, reports_valid=False)
 
 
 def _with_first_error(second: JobError, first: JobError) -> JobError:

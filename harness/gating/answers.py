@@ -15,7 +15,7 @@ import msgspec
 
 from checkers.result import Verdict
 from harness.campaigns.dask.project_copies import Copies, CopyPool
-from harness.executing.worker_pool import LocalPool
+from harness.executing.executor import Executor
 from harness.limitations import Effect, Limitation, having, rank
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -44,11 +44,13 @@ class Inquiry:
     copies: Copies | None = None
     """With ``--dask``, these are the copies of both versions on the Dask workers."""
 
-    def pool(self) -> LocalPool | CopyPool:
-        """Return a new pool of workers for simulated runs."""
-        if self.copies is None:
-            return LocalPool(self.jobs)
-        return CopyPool(self.copies, self.jobs)
+    def pool(self) -> CopyPool | None:
+        """Return a new pool of Dask workers for simulated runs, if there are any."""
+        return None if self.copies is None else CopyPool(self.copies, self.jobs)
+
+    def executor(self) -> Executor:
+        """Return a new executor whose runs never execute in this process."""
+        return Executor(self.jobs, remote=self.pool(), is_isolated=True)
 
     @cached_property
     def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:

@@ -6,6 +6,7 @@ import pytest
 
 from checkers.history import Op
 from harness.doctor import checkup
+from harness.executing import executor
 from harness.executing.jobs import JobError
 from harness.live.members.start_failures import error_lines
 from harness.running.verdict.client_mistakes import never_served
@@ -23,12 +24,12 @@ def logging_on_n1(line):
 
 
 def test_an_error_of_ours_keeps_the_earlier_rows_and_its_traceback(call, monkeypatch):
-    attempt = checkup.attempt
+    attempt = executor.attempt
 
     def failing(job):
         return JobError("KeyError: 7", "Traceback: 7") if job.name == "partition" else attempt(job)
 
-    monkeypatch.setattr(checkup, "attempt", failing)
+    monkeypatch.setattr(executor, "attempt", failing)
     Path("protocol.py").write_text(projects.CORRECT)
     called = call("doctor", "--system=protocol.py", "--nemesis=kill,partition", "--time-limit=3")
     assert called.code == 255
@@ -41,13 +42,13 @@ def test_an_error_of_ours_keeps_the_earlier_rows_and_its_traceback(call, monkeyp
 
 
 def test_a_row_is_printed_before_the_next_step(call, monkeypatch):
-    attempt = checkup.attempt
+    attempt = executor.attempt
 
     def announcing(job):
         say(f"running {job.name}")
         return attempt(job)
 
-    monkeypatch.setattr(checkup, "attempt", announcing)
+    monkeypatch.setattr(executor, "attempt", announcing)
     Path("protocol.py").write_text(projects.CORRECT)
     called = call("doctor", "--system=protocol.py", "--nemesis=kill", "--time-limit=3")
     assert called.out.index("workloads") < called.out.index("running kill")

@@ -1,16 +1,17 @@
 """A cluster that does not start beside others is tried again from nothing, and its first error is reported."""
 
-from contextlib import nullcontext
 from pathlib import Path
+from threading import Barrier
 from unittest.mock import Mock
 
 import pytest
 
 from harness.doctor import checkup
-from harness.executing import jobs
+from harness.executing import executor, jobs
 from harness.executing.jobs import JobError
 from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
+from tests.harness.campaigns import fakes
 
 SPEC = RunSpec(env="process", time_limit=1)
 
@@ -28,18 +29,16 @@ def failed(message):
     ],
 )
 def test_the_first_error_is_reported(tmp_path, monkeypatch, second, is_shown):
-    folders = []
+    folders, both = [], Barrier(2, timeout=30)
 
-    def results(_, next_job):
-        for job in iter(next_job, None):
-            folders.append(job.folder)
-            yield job, failed("port 7 refuses") if len(folders) <= 2 else second
+    def attempt(job):
+        folders.append(job.folder)
+        return second if job.is_alone or both.wait() < 0 else failed("port 7 refuses")
 
-    monkeypatch.setattr(checkup, "results", results)
-    monkeypatch.setattr(checkup, "LocalPool", nullcontext)
-    doctor = checkup.Checkup(Mock(spec=["spec"]), Mock(), tmp_path, Mock(), Mock())
-    doctor.subject.spec = SPEC
-    doctor._clusters = 2
+    fakes.side_by_side(monkeypatch)
+    monkeypatch.setattr(fakes, "attempt", attempt)
+    monkeypatch.setattr(executor, "attempt", attempt)
+    doctor = checkup.Checkup(Mock(choices=Mock(clusters=2)), Mock(), tmp_path, Mock(), Mock())
     ended = dict(doctor._execute({"kill": SPEC, "pause": SPEC}))
     texts = [result.message for result in ended.values()] + [row.text for row in doctor.rows]
     assert len(set(folders)) == 4

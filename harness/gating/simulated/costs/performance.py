@@ -23,7 +23,7 @@ from harness.comparing.comparison import Answer as Tested
 from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
-from harness.executing.jobs import Batch, JobError, results
+from harness.executing.jobs import Batch, JobError
 from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
 from harness.gating.answers import Answer, Finding, Inquiry
@@ -271,10 +271,10 @@ def _run_pairs(inquiry: Inquiry, trials: Sequence[CostTrial[Any]], after_pair: C
         return Batch(name, work, spec)
 
     def execute(next_turn: NextTurn) -> Iterator[Ended]:
-        for job, pair in results(pool, lambda: job_of(next_turn())):
-            yield running.pop(job.name), pair
+        for ended in executor.results(lambda: job_of(next_turn())):
+            yield running.pop(ended.job.name), ended.result
 
-    with inquiry.pool() as pool:
+    with inquiry.executor() as executor:
         paired_runs.run_pairs(trials, may_begin, execute, after_pair)
 
 

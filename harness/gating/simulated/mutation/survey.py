@@ -11,9 +11,9 @@ from itertools import groupby
 
 from harness.campaigns.output.time_left import SHOWN_FROM_S, left_text
 from harness.campaigns.results.hunt_coverage import ShortRuns
-from harness.errors import UsageError
-from harness.executing.jobs import Batch
-from harness.executing.worker_pool import LocalPool
+from harness.errors import HarnessError, UsageError
+from harness.executing.executor import Executor
+from harness.executing.jobs import Batch, JobError
 from harness.gating.simulated.mutation.outcomes import MutantResult, MutantState
 from harness.gating.simulated.mutation.scheduling import MutantHunts
 from harness.gating.simulated.mutation.selection import Target, of_protocol
@@ -59,18 +59,10 @@ def measure(
     say: Callable[[str], None],
 ) -> dict[Target, MutantResult]:
     """Run the unmutated protocol once for each seed, and then hunt each mutant for ``cpu_s``. Raises UsageError."""
-    space, short = prepare(spec).space, ShortRuns()
+    space = prepare(spec).space
     say(f"looking for runs that reach the mutants, among {len(seeds):,} of the unmutated protocol")
-    with probing([], [target.mutant.trigger for target in targets]) as probes, LocalPool(jobs) as pool:
-        parts = (
-            partial(_series, space, seeds[start : start + SERIES]) for start in range(0, len(seeds), SERIES)
-        )
-        for future in [pool.begin(Batch("unmutated runs", part, space.base)) for part in parts]:
-            short.add(future.result())
-            if reason := short.unknowns.get(ABORTED):
-                raise UsageError(
-                    f"mutate: the unmutated protocol may hang (seed {reason.seed}: {reason.why})"
-                )
+    with probing([], [target.mutant.trigger for target in targets]) as probes:
+        short = _unmutated_runs(space, seeds, jobs)
         sightings = probes.triggers.sightings()
     if not short.valid:
         raise UsageError("mutate: no run of the unmutated protocol was valid; `splitbrain hunt` shows why")
@@ -90,6 +82,26 @@ def measure(
     if failures := sorted({*short.failures, *(signature for _, signature in hunts.unmutated_failures)}):
         say(f"warning: the unmutated protocol fails too, so these do not count: {', '.join(failures)}")
     return outcomes
+
+
+def _unmutated_runs(space: SearchSpace, seeds: range, jobs: int) -> ShortRuns:
+    """Return the totals of one short run for each seed. They are added in order, so timing cannot change them."""
+    series = {str(seeds[start]): seeds[start : start + SERIES] for start in range(0, len(seeds), SERIES)}
+    batches = (Batch(name, partial(_series, space, part), space.base) for name, part in series.items())
+    ended = {}
+    with Executor(jobs, is_isolated=True) as executor:
+        for job, totals, *_ in executor.results(partial(next, batches, None)):
+            if isinstance(totals, JobError):
+                raise HarnessError(f"mutate: {totals.message}")
+            if reason := totals.unknowns.get(ABORTED):
+                raise UsageError(
+                    f"mutate: the unmutated protocol may hang (seed {reason.seed}: {reason.why})"
+                )
+            ended[job.name] = totals
+    short = ShortRuns()
+    for name in series:
+        short.add(ended[name])
+    return short
 
 
 def _series(space: SearchSpace, seeds: range) -> ShortRuns:

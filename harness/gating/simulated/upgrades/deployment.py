@@ -15,8 +15,8 @@ import msgspec
 
 from checkers.replicas.compatibility import MESSAGE, RECORD
 from harness.errors import one_line
-from harness.executing.jobs import DiedError, JobError, attempt, standalone_job
-from harness.executing.worker_pool import LocalPool
+from harness.executing.executor import Executor
+from harness.executing.jobs import attempt, standalone_job
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import CHANGE, OLD_FAILURES, FailureCase, Origin
 from harness.gating.results.failed_runs import finding_of_run
@@ -122,19 +122,16 @@ def _run_upgrades(
     """
     job = process_upgrades.first_run(inquiry, space) if runs_real else None
     result = None
-    with LocalPool(1) as pool:
-        running = pool.begin(job) if job else None
+    with Executor() as executor:
+        running = executor.submit([job]) if job else []
         simulation = simulate(inquiry, space, has_break=breaks.has_failure)
         breaks.add(simulation)
         # Real nodes would only fail at a break that is already known.
         if job and running and not breaks.has_failure:
             timeout_s = None if needs_real else inquiry.left_s()
-            has_ended = bool(wait([running], timeout_s).done)
+            has_ended = bool(wait(running, timeout_s).done)
             if has_ended:
-                try:
-                    result = pool.result_of(job, running)
-                except DiedError as e:
-                    result = JobError(str(e), "")
+                result = running[0].result().result
     if job is None:
         return simulation, None
     if result is None:

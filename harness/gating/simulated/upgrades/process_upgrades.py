@@ -25,8 +25,8 @@ from checkers.faults import faults
 from checkers.history import read
 from harness.errors import one_line
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.jobs import Job, JobError, results_by_name, standalone_job
-from harness.executing.worker_pool import LocalPool
+from harness.executing.executor import Executor
+from harness.executing.jobs import Job, JobError, standalone_job
 from harness.gating.answers import Inquiry
 from harness.gating.attribution import (
     UPGRADING,
@@ -168,9 +168,9 @@ def _job(inquiry: Inquiry, name: str, spec: RunSpec) -> Job:
 
 
 def _attempts(jobs: Sequence[Job]) -> list[ObservedRun]:
-    with LocalPool(len(jobs)) as pool:
-        ended = results_by_name(pool, jobs)
-    return [_attempt(job, ended[job.name]) for job in jobs]
+    with Executor(clusters=len(jobs)) as executor:
+        ended = [future.result() for future in executor.submit(jobs)]
+    return [_attempt(job, result) for job, result, *_ in ended]
 
 
 def _attempt(job: Job, result: Entry | JobError) -> ObservedRun:

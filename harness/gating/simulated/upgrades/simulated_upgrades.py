@@ -20,7 +20,7 @@ from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
 from checkers.result import Anomaly, Result
 from harness.diagnosis.severity import signatures
 from harness.errors import HarnessError, one_line
-from harness.executing.jobs import Batch, JobError, results
+from harness.executing.jobs import Batch, JobError
 from harness.executing.time_and_memory_limits import SpentError
 from harness.gating.answers import Inquiry
 from harness.gating.attribution import BASE, CHANGE, UPGRADING, FailureCase, ObservedRun, Origin, Round
@@ -217,8 +217,8 @@ def _execute_all(specs: Iterator[RunSpec], inquiry: Inquiry) -> Generator[Upgrad
             return None
         return Batch(f"upgrades from seed {some[0].seed}", partial(_execute_batch, some), some[0])
 
-    with inquiry.pool() as pool:
-        for job, made in results(pool, batch):
+    with inquiry.executor() as executor:
+        for job, made, *_ in executor.results(batch):
             if isinstance(made, JobError):
                 raise HarnessError(f"{job.name}: {made.message}")
             yield from made
