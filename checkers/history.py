@@ -20,8 +20,9 @@ class Op(msgspec.Struct, omit_defaults=True, gc=False):
 
     ``time`` is in integer ns since the start of the run. ``process`` is an int for clients and ``"nemesis"`` for the
     nemesis. ``fail``: certainly did not happen; ``info``: outcome unknown, may take effect at any later time.
-    ``node``: for an invocation the node that the client asked first, for a completion the node that answered.
-    ``statements``: what a SQL client sent for a transaction. Only reports read it.
+    ``node``: for an invocation the node that the client asked first, for a completion the one that served it.
+    ``responders``: the nodes that sent the response, if the client was redirected or heard from several.
+    ``statements``: what a SQL client sent for a transaction. Only reports read these two.
     """
 
     index: int
@@ -34,6 +35,7 @@ class Op(msgspec.Struct, omit_defaults=True, gc=False):
     node: str | None = None
     error: Any = None
     statements: Any = None
+    responders: Any = None
 
 
 NEMESIS = "nemesis"

@@ -13,6 +13,8 @@ T = TypeVar("T")
 
 Believe = Callable[[str, dict[str, Any]], dict[str, Any] | None]
 """gets a node and its answer; returns the answer that the client accepts, or None if it must wait for others"""
+RESPONDERS = "splitbrain_responders"
+"""the field of a reply in which an adapter's channel lists the nodes to which its client was redirected"""
 
 
 class Mailbox(Protocol):

@@ -65,6 +65,7 @@ class ReplyError(OSError):
 
 class Connection:
     def __init__(self, host: str, port: int) -> None:
+        self.host = host
         self.socket = socket.create_connection((host, port), timeout=2)
         self.replies = self.socket.makefile("rb")
 
@@ -148,11 +149,13 @@ class Client:
 
     def invoke(self, op: dict[str, Any]) -> Any:
         if op["type"] == "read":
-            return [int(element) for key in KEYS for element in self.route("LRANGE", key, 0, -1)[1]]
+            replies = [self.route("LRANGE", key, 0, -1) for key in KEYS]
+            elements = [int(element) for _, listed in replies for element in listed]
+            return {"value": elements, "responder": [node.host for node, _ in replies]}
         node, _ = self.route("RPUSH", KEYS[op["element"] % len(KEYS)], op["element"])
         if self.config.get("wait", True) and (synced := node("WAITAOF", 1, 1, 1200)) != [1, 1]:
             raise TimeoutError(f"WAITAOF returned {synced}")
-        return True
+        return {"responder": node.host}
 
     def migrate(self) -> bool:
         """Move the slot of one key from this node to another primary, with atomic slot migration."""

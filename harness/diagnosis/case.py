@@ -13,6 +13,7 @@ from checkers.columns import NIL, History
 from checkers.result import Result, merge
 from harness.diagnosis import prose, stand_ins, untimed
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
+from harness.diagnosis.responders import responders_of
 from harness.diagnosis.stand_ins import StandIns
 from harness.diagnosis.step_list import count_faults
 from harness.storage import run_reader
@@ -78,7 +79,7 @@ class Case(msgspec.Struct, kw_only=True):
         """Return the case with the keys and values that the nodes got, in its operations and its anomalies."""
         if self.stand_ins is None:
             return self
-        operations = Operations(self.history, self.stand_ins.op)
+        operations = Operations(self.history, self.stand_ins.op, self.operations.responders)
         indexes = {index for result in self.results for one in result.anomalies for index in one.op_indexes}
         cited = self.operations.by_index(indexes)
         results = [self.stand_ins.result(result, cited) for result in self.results]
@@ -136,7 +137,7 @@ def of_run(run: Run) -> Case:
     is_reseeded = shrunk is not None and "invalid" in shrunk.without and not run.spec.get("operations")
     tolerance = mapping(run.made_by.get(CHECKER_OPTIONS)).get("may_lie")
     return Case(
-        operations=Operations(run.history),
+        operations=Operations(run.history, responders=responders_of(run, system)),
         results=run.results,
         verdict=run.verdict,
         nodes=run.nodes(),

@@ -17,7 +17,13 @@ from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import STEPPED, Fault, disturbances, forced_words
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.nearby_faults import FOREVER
-from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
+from harness.diagnosis.operations import (
+    Operation,
+    contacted_node,
+    error_of,
+    responding_node,
+    responding_nodes,
+)
 from harness.diagnosis.references import References
 from harness.diagnosis.roles import Roles
 from nemeses.types.request import RETRY
@@ -46,7 +52,7 @@ class Event(msgspec.Struct, frozen=True):
 
 def at_moment(time: int, text: str, support: References, node: str = "", **selected: int) -> Event:
     """Return an event that links to a moment on a node, or to the ``selected`` fault or trace event."""
-    address: dict[str, object] = {**selected, "at": prose.seconds(time, 6)}
+    address: dict[str, object] = {**selected, "at": prose.seconds(time, 9)}
     if node:
         address["node"] = node
     return Event(time, text, f"#{urlencode(address)}", support, node)
@@ -68,7 +74,7 @@ def at_invocation(operation: Operation, name: str) -> Event:
 
 
 def on_node(operation: Operation) -> str:
-    node = responding_node(operation)
+    node = prose.listing(responding_nodes(operation))
     return f" on {node}" if node else ""
 
 
@@ -83,7 +89,7 @@ def operation_words(operation: Operation, keys: Collection[str] = ()) -> str:
     if _steps(operation):
         return transaction_words(f"client {invoke.process}'s transaction", operation, keys)
     request = request_words(operation)
-    node = responding_node(operation)
+    node = prose.listing(responding_nodes(operation))
     if operation.complete is None or operation.stop is None:
         to = f" to {node}" if node else ""
         return f"{request} was sent{to}, and its outcome is unknown"

@@ -12,6 +12,7 @@ import numpy as np
 from checkers.columns import INVOKE, NEMESIS, TYPES, History, Int64
 from checkers.history import Op
 from harness.diagnosis import prose
+from harness.diagnosis.responders import Responders
 
 GOLDEN = 0x9E3779B9
 """2**32 divided by the golden ratio: the multiplier of the Fibonacci hash used to sample operations."""
@@ -42,14 +43,21 @@ class Chosen(NamedTuple):
     lines: Int64
     begin: Int64
     end: Int64
+    responders: Responders
 
 
 class Operations:
     """Operations in invocation order, with the history positions ``begin`` and ``end`` (-1 if never completed)."""
 
-    def __init__(self, history: History, shown: Callable[[Op], Op] = lambda op: op) -> None:
+    def __init__(
+        self,
+        history: History,
+        shown: Callable[[Op], Op] = lambda op: op,
+        responders: Responders | None = None,
+    ) -> None:
         """``shown`` converts each op that is looked up."""
         self.history = history
+        self.responders = responders or Responders()
         self._shown = shown
         clients = np.flatnonzero(history.process != NEMESIS)
         order = clients[np.argsort(history.process[clients], kind="stable")]
@@ -95,9 +103,8 @@ class Operations:
             yield self._operation(self.begin.item(n), self.end.item(n))
 
     def _operation(self, begin: int, end: int) -> Operation:
-        return Operation(
-            self._shown(self.history[begin]), self._shown(self.history[end]) if end >= 0 else None
-        )
+        completion = self.responders.completed(self._shown(self.history[end])) if end >= 0 else None
+        return Operation(self._shown(self.history[begin]), completion)
 
     def _decoded(self, chosen: np.ndarray[tuple[int], np.dtype[np.bool_]]) -> list[Operation]:
         pairs = zip(self.begin[chosen].tolist(), self.end[chosen].tolist(), strict=True)
@@ -114,7 +121,7 @@ class Operations:
         completed = end >= 0
         lines = np.sort(np.concatenate((begin, end[completed])))
         places = (np.searchsorted(lines, positions[completed]) for positions in (begin, end))
-        return Chosen(self.history, lines, *places)
+        return Chosen(self.history, lines, *places, self.responders)
 
 
 def of_nemesis(history: History) -> list[Op]:
@@ -143,8 +150,18 @@ def contacted_node(operation: Operation) -> str:
 
 
 def responding_node(operation: Operation) -> str:
-    """Return the node that responded, or else the one that was asked; "" if the history does not say."""
-    return answered_by(operation) or contacted_node(operation)
+    """Return the node that responded, or else the one that was asked; "" if that is unknown, or several did."""
+    nodes = responding_nodes(operation)
+    return nodes[0] if len(nodes) == 1 else ""
+
+
+def responding_nodes(operation: Operation) -> list[str]:
+    """Return the nodes that responded, or else the one that was asked; none if that is unknown."""
+    done = operation.complete
+    if done is not None and done.responders is not None:
+        return list(done.responders)
+    node = (done and done.node) or operation.invoke.node
+    return [node] if node else []
 
 
 def error_of(operation: Operation) -> str:
@@ -156,9 +173,9 @@ def error_of(operation: Operation) -> str:
 
 
 def answered_by(operation: Operation) -> str:
-    """Return the responding node if it differs from the node that the client first contacted, else ""."""
-    contacted, done = operation.invoke.node, operation.complete
-    return done.node if contacted and done is not None and done.node and done.node != contacted else ""
+    """Name the responding nodes, unless that is just the node that the client first contacted."""
+    nodes = responding_nodes(operation)
+    return "" if nodes == [contacted_node(operation)] else prose.listing(nodes)
 
 
 def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:

@@ -3,6 +3,7 @@
 The payload is ``header length (little-endian u32) | JSON header | columns``. The header holds:
 
 - the lookup tables for processes, functions, keys, nodes, errors and value texts
+- ``nodes`` has lists: the node that an invocation asked, or those that sent a completion
 - ``rows``: each process's timeline row; ``lanes``: the number of timeline rows
 - ``count``: the number of history entries
 - ``columns``: the name and byte length of each column, in order
@@ -65,7 +66,7 @@ def pack(
     history, lines = chosen.history, chosen.lines
     process, process_of = np.unique(history.process[lines], return_inverse=True)
     processes = [str(history.names[-1 - code] if code < 0 else code) for code in process.tolist()]
-    node, node_of = np.unique(history.node[lines], return_inverse=True)
+    node_of, nodes = _nodes(chosen)
     key_of, keys = _codes(history, history.key, lines)
     error_of, errors = _codes(history, history.error, lines)
     value, texts = _values(chosen, limit, witnesses)
@@ -91,12 +92,29 @@ def pack(
             "lanes": max(rows.values(), default=0) + 1,
             "fs": history.fs,
             "keys": [key_text(key) for key in keys],
-            "nodes": ["" if code < 0 else history.strings[code] for code in node.tolist()],
+            "nodes": nodes,
             "errors": [prose.shorten(prose.error(error), 200) for error in errors],
             "texts": texts,
         }
     )
     return zlib.compress(len(header).to_bytes(4, "little") + header + b"".join(packed.values()), 6)
+
+
+def _nodes(chosen: Chosen) -> tuple[Int64, list[tuple[str, ...]]]:
+    """Encode the ``node`` column. Return the codes and their table."""
+    history, responders = chosen.history, chosen.responders
+    named = history.node[chosen.lines]
+    named[chosen.end] = np.where(named[chosen.end] < 0, named[chosen.begin], named[chosen.end])
+    if responders.is_indirect:
+        named[chosen.end] = -1
+    distinct, codes = np.unique(named, return_inverse=True)
+    table: dict[tuple[str, ...], int] = {
+        () if code < 0 else (history.strings[code],): number for number, code in enumerate(distinct.tolist())
+    }
+    indexes = history.index[chosen.lines]
+    for line in np.flatnonzero(np.isin(indexes, list(responders.recorded))).tolist():
+        codes[line] = table.setdefault(responders.recorded[indexes.item(line)], len(table))
+    return codes, list(table)
 
 
 def _codes(history: History, column: Column, lines: Int64) -> tuple[Int64, list[Any]]:

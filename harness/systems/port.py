@@ -66,6 +66,8 @@ class RequestError(Exception):
 
     statements: tuple[str, ...] = ()
     """the SQL that its transaction had sent, for reports"""
+    responder: str = ""
+    """the name or address of the node that sent the error, if the client was redirected to it"""
 
     def after(self, statements: Iterable[str]) -> Self:
         """Note the statements that were sent, and return this error."""

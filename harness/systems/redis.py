@@ -24,6 +24,7 @@ from harness.systems.port import (
     Event,
     Place,
     RefusedError,
+    RequestError,
     UnknownError,
     led,
 )
@@ -66,8 +67,14 @@ class RedisClient:
         make = COMMANDS.get((body["type"], "key" in body))
         if make is None:
             raise RefusedError(NOT_SUPPORTED, f"{body['type']!r} is not supported")
-        server = self.servers[await self.master()]
-        commands, read = make(body)
+        master = await self.master()
+        try:
+            return {**await self._execute(self.servers[master], *make(body)), "responder": master}
+        except RequestError as e:
+            e.responder = master
+            raise
+
+    async def _execute(self, server: Resp, commands: Commands, read: Read) -> dict[str, Any]:
         try:
             # Replicas also answer reads, so include ROLE in the transaction to verify that this is the master.
             replies = await server.atomic([("ROLE",), *commands])

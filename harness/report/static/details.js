@@ -110,6 +110,7 @@ function operationFields(o) {
     ["Key", spaced(keysOf(o).map((key) => link({ key }, key)))],
     ["Client", link({ client: processOf(o) }, processOf(o))],
     ["Sent to", nodeOf(o) !== responderOf(o) && nodeOf(o)],
+    ["Response from", respondersOf(o).length > 1 && respondersOf(o).join(", ")],
     ["Index", indexOf(o)],
     ["Evidence of", spaced(cites.slice(0, 5))],
   ];

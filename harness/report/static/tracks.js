@@ -156,7 +156,7 @@ function evidencePieces() {
   const add = (o, label) => {
     if (o < 0 || !passes(o) || pieces.some((piece) => isSame(piece.item, opItem(o)))) return;
     const text = (label.endsWith(": ") || !label ? label + shortOf(o) : label) + ["", " (failed)", " (outcome unknown)", " (no response)"][O.type[o]];
-    pieces.push({ item: opItem(o), text, isWrong: o === wrong });
+    for (const node of respondersOf(o).length ? respondersOf(o) : [""]) pieces.push({ item: { ...opItem(o), node }, text, isWrong: o === wrong });
   };
   for (const [index, label] of shown.labels) add(operationOf(index), label);
   for (const { item, number, text } of pins()) {

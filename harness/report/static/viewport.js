@@ -107,7 +107,7 @@ const hasNode = (node) => !V.nodes.length || V.nodes.includes(node);
 
 function passes(o) {
   if (V.client !== null && processOf(o) !== V.client) return false;
-  return (hasNode(nodeOf(o)) || hasNode(responderOf(o))) && (!V.key || keysOf(o).includes(V.key));
+  return (hasNode(nodeOf(o)) || respondersOf(o).some(hasNode)) && (!V.key || keysOf(o).includes(V.key));
 }
 
 function applyFilters() {

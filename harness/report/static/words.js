@@ -21,11 +21,13 @@ function took(ns) {
 }
 
 const textOf = (line) => (line >= 0 && D.text[line] >= 0 ? D.texts[D.text[line]] : "");
-const nodeOfLine = (line) => (line >= 0 ? D.nodes[D.node[line]] : "");
+const nodesOfLine = (line) => D.nodes[D.node[line]];
 const valueOf = (o) => textOf(O.complete[o]) || textOf(O.invoke[o]);
 const keyOf = (o) => D.keys[D.key[O.invoke[o]]];
-const nodeOf = (o) => nodeOfLine(O.invoke[o]) || nodeOfLine(O.complete[o]);
-const responderOf = (o) => nodeOfLine(O.complete[o]) || nodeOfLine(O.invoke[o]);
+const nodeOf = (o) => nodesOfLine(O.invoke[o])[0] ?? "";
+// The nodes that responded, or the one that was asked if none did. The list is empty if they are unknown.
+const respondersOf = (o) => nodesOfLine(O.complete[o] >= 0 ? O.complete[o] : O.invoke[o]);
+const responderOf = (o) => (respondersOf(o).length === 1 ? respondersOf(o)[0] : "");
 const errorOf = (o) => (O.complete[o] >= 0 ? D.errors[D.error[O.complete[o]]] : "");
 const fOf = (o) => D.fs[D.f[O.invoke[o]]];
 const processOf = (o) => D.processes[D.process[O.invoke[o]]];

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from checkers.formatting import canonical
 from checkers.requests import ClientName
-from harness.runtime import Believe
+from harness.runtime import RESPONDERS, Believe
 from nodes.description import Translate
 from splitbrain_io.client_errors import REJECTED_FIRST, REJECTED_LAST
 from workloads.port import CallError, CallTimeoutError
@@ -112,6 +112,8 @@ class ReplyQuorum:
         self._signed = signed
         self._replies: dict[str, bytes] = {}
         """This maps each node to its reply as JSON. Replies are compared as text, because 1 == True in Python."""
+        self.agreeing: list[str] = []
+        """These nodes sent the reply that was accepted."""
 
     def believe(self, node: str, body: dict[str, Any]) -> dict[str, Any] | None:
         """Count a node's reply. Return it if it now has a quorum, or else None."""
@@ -119,8 +121,11 @@ class ReplyQuorum:
             return None
         text = canonical({**body, "signature": None} if self._signed else body)
         self._replies[node] = text
-        identical = list(self._replies.values()).count(text)
-        return body if identical >= self._needed else None
+        identical = [sender for sender, reply in self._replies.items() if reply == text]
+        if len(identical) < self._needed:
+            return None
+        self.agreeing = sorted(identical)
+        return body
 
 
 class Caller:
@@ -184,6 +189,8 @@ class Caller:
         """This is called with the body of each request, before it is translated."""
         self.answered_by: str | None = None
         """This node sent the last reply. It is None if a quorum of replies was required."""
+        self.responders: list[str] | None = None
+        """These nodes sent the last reply, if it needed a quorum or says that the client was redirected."""
 
     async def __call__(self, node: str, body: Mapping[str, Any]) -> dict[str, Any]:
         """Send a request and return its reply. Raises CallError, or CallTimeoutError if no reply came in time."""
@@ -192,10 +199,12 @@ class Caller:
         if self._translate is None:
             return await self._ask(node, body)
         self.answered_by = None
+        self.responders = None
         self._reader.answered_by = None
         reply = await self._translate(partial(self._ask, node), partial(self._reader, node), dict(body))
-        if self.answered_by is None:  # The translation needed only reads.
+        if self.answered_by is None and self.responders is None:  # The translation needed only reads.
             self.answered_by = self._reader.answered_by
+            self.responders = self._reader.responders
         if reply["type"] == "error":
             raise CallError(reply["code"], reply["text"], definite=True)
         return reply
@@ -206,6 +215,7 @@ class Caller:
         self._msg_id += 1
         msg_id = self._msg_id
         request = dict(body) if self._sign is None else self._sign(self._client, msg_id, dict(body))
+        self.responders = None
         reply_filter = self._new_reply_filter()
         may_retry = self._sessions and body.get("type") not in self._sessionless
         attempt_ns = self._timeout_ns // ATTEMPTS_PER_TIMEOUT if may_retry else self._timeout_ns
@@ -272,7 +282,7 @@ class Caller:
     def _new_reply_filter(self) -> Believe:
         """Return the function that decides which reply to a new request is accepted."""
         if self._replies_needed > 1:
-            return ReplyQuorum(self._replies_needed, signed=self._signs_replies).believe
+            return partial(self._count_reply, ReplyQuorum(self._replies_needed, signed=self._signs_replies))
         return self._accept_reply
 
     async def _late_reply(self, request: dict[str, Any], msg_id: int, wait_ns: int) -> dict[str, Any] | None:
@@ -283,6 +293,13 @@ class Caller:
             return None
 
     def _accept_reply(self, node: str, answer: dict[str, Any]) -> dict[str, Any]:
-        """Record ``node`` as the responder and return its reply unchanged."""
+        """Record ``node`` as the responder and return its reply."""
         self.answered_by = node
+        self.responders = answer.pop(RESPONDERS) if RESPONDERS in answer else None
         return answer
+
+    def _count_reply(self, quorum: ReplyQuorum, node: str, answer: dict[str, Any]) -> dict[str, Any] | None:
+        accepted = quorum.believe(node, answer)
+        if accepted is not None:
+            self.responders = quorum.agreeing
+        return accepted

@@ -216,12 +216,16 @@ class Interpreter:
             completion = await self._clients[thread].invoke(op, op.node or "", caller)
             if completion.type == "ok" and completion.node == op.node:
                 completion.node = caller.answered_by or op.node
+            completion.responders = caller.responders
         except CallTimeoutError as error:
             completion.error = str(error)
             completion.type = "fail" if has_no_effect else "info"
         except CallError as error:
             completion.error = [error.code, error.text]
             completion.statements = error.statements
+            completion.responders = caller.responders
+            if caller.responders is None and caller.answered_by not in (None, op.node):
+                completion.responders = [caller.answered_by]  # the error came from a retry at another node
             completion.type = "fail" if has_no_effect or error.definite else "info"
         completion.time = self._runtime.now()
         self._recorder.record(completion)

@@ -16,7 +16,7 @@ from harness.running.recording.history_recorder import Recorder
 from splitbrain._api import spec_of
 from tests.harness.running.stacks import SHOP, Nodes
 
-CALLER = SimpleNamespace(answered_by=None)
+CALLER = SimpleNamespace(answered_by=None, responders=None)
 KILL = {"start_ms": 700, "stop_ms": 800, "family": "kill", "shape": "explicit", "target": ["worker"]}
 
 
