@@ -22,6 +22,9 @@ from harness.running.verdict.stop_at_first_violation import Until
 from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit
 
+POLL_NS = SECOND // 10
+"""A quiet period looks at this interval whether the system has recovered."""
+
 
 class Probed(Protocol):
     """A cluster of third-party programs, whose state the harness learns by probing them."""
@@ -52,7 +55,7 @@ class Ending:
         return away(recorded_faults(self._ledger.faults))
 
     async def rest(self) -> None:
-        """Wait out the quiet period. It ends after ``spec.quiet`` if a third-party system has recovered by then."""
+        """Wait out the quiet period. After ``spec.quiet``, it ends once a third-party system has recovered."""
         planned, cluster = self._planned, self._cluster
         self.quiet_until_ns = cluster.now() + int(quiet_s(planned) * SECOND)
         is_generated = not (planned.spec.operations or planned.spec.drivers)
@@ -60,15 +63,17 @@ class Ending:
         repeats_reads = is_generated and "settle_s" not in planned.sut.stated
         if planned.sut.is_probed and repeats_reads:
             await self._rest_for(planned.spec.quiet)
-            if self._has_recovered():
+            # No client is active, so a system that has served no write by now cannot show that it has recovered.
+            if any(is_written(op, planned.workload.reads) for op in self._ledger.since_last_fault):
+                await self._await_settling()
                 return
         await cluster.rest_until(self.quiet_until_ns)
 
-    def _has_recovered(self) -> bool:
-        """Return whether a write has succeeded since the last fault, and the nodes report nothing unsettled."""
-        reads = self._planned.workload.reads
-        has_served = any(is_written(op, reads) for op in self._ledger.since_last_fault)
-        return has_served and cast("Probed", self._cluster).is_settled(self.gone())
+    async def _await_settling(self) -> None:
+        """Rest until the nodes report nothing unsettled, or the quiet period is over."""
+        cluster, gone = self._cluster, self.gone()
+        while cluster.now() < self.quiet_until_ns and not cast("Probed", cluster).is_settled(gone):
+            await cluster.rest_until(min(self.quiet_until_ns, cluster.now() + POLL_NS))
 
     async def await_recovery(self, gone: frozenset[str]) -> None:
         """Give a system whose requests still fail the rest of its allowance."""

@@ -28,8 +28,8 @@ LEADS, FOLLOWS, UNKNOWN = (("role", {"role": role}) for role in ("leader", "foll
 
 
 class Cluster:
-    def __init__(self, is_settled):
-        self.time, self.is_settled = 0, lambda _gone: is_settled
+    def __init__(self, settles_s):
+        self.time, self.is_settled = 0, lambda _gone: self.time >= settles_s * SECOND
 
     def now(self):
         return self.time
@@ -49,11 +49,17 @@ WRITTEN = [Invocation(at_us=0, client=0, f="write", key=0, value=1)]
 
 
 @pytest.mark.parametrize(
-    ("served", "is_settled", "operations", "waited_s"),
-    [("write", True, [], 2), ("read", True, [], 15), ("write", False, [], 15), ("write", True, WRITTEN, 15)],
+    ("served", "settles_s", "operations", "waited_s"),
+    [
+        ("write", 0, [], 2),
+        ("write", 5, [], 5),
+        ("read", 0, [], 15),
+        ("write", 99, [], 15),
+        ("write", 0, WRITTEN, 15),
+    ],
 )
 def test_only_a_settled_cluster_whose_reads_are_repeated_skips_the_rest(
-    tmp_path, served, is_settled, operations, waited_s
+    tmp_path, served, settles_s, operations, waited_s
 ):
     (tmp_path / "client.py").write_text(CLIENT)
     spec = RunSpec(
@@ -65,7 +71,7 @@ def test_only_a_settled_cluster_whose_reads_are_repeated_skips_the_rest(
         operations=operations,
         options={"agree_s": 5},
     )
-    cluster, planned = Cluster(is_settled), make_plan(spec)
+    cluster, planned = Cluster(settles_s), make_plan(spec)
     ending = Ending(planned, cluster, Ledger(served))
     asyncio.run(ending.rest())
     assert cluster.time == waited_s * SECOND
