@@ -27,6 +27,7 @@ from harness.planning.spec import RunSpec
 from harness.systems.compose.project import is_compose
 from splitbrain_io.console import say
 from splitbrain_io.platforms import require_linux, sudo_caller
+from splitbrain_io.stored_files import MARKER
 lazy from splitbrain_io.progress import say_progress
 
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
@@ -191,6 +192,13 @@ def _is_current(recipe: str) -> bool:
     return False
 
 
+def tree_state() -> str:
+    """Return a checksum of the repository's files, including those that git ignores. Raises UsageError."""
+    if _tracked_content() is None:
+        raise UsageError("git does not see the working directory")
+    return _checksum(_sources(), *_products())
+
+
 def _tracked_content() -> str | None:
     """Return a checksum of the content of the tracked files; None if git does not see the working directory."""
     try:
@@ -213,13 +221,15 @@ def _sources() -> str:
 
 
 def _products() -> Iterator[str]:
-    """Describe the files that git ignores. Of a directory that it ignores, only the name counts."""
+    """Describe the files that git ignores. Of an ignored directory only the name counts, and of a store nothing."""
     root = versions.repository_of(Path.cwd())
     listed = versions.git(
         root, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"
     )
-    for name in filter(None, listed.split("\0")):
-        if not name.endswith(".pyc"):
+    names = list(filter(None, listed.split("\0")))
+    stores = tuple(name for name in names if os.path.exists(root / name / MARKER))  # noqa: PTH110  never raises
+    for name in names:
+        if not name.endswith((".pyc", "__pycache__/")) and not name.startswith(stores):
             yield ascii(name) if name.endswith("/") else _described(root / name)
 
 

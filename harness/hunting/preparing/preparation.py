@@ -6,6 +6,7 @@ import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from harness.diagnosis.run_summary import why as failure_in_words
 from harness.errors import UsageError, one_line
 from harness.executing.time_and_memory_limits import SpentError, within
 from harness.hunting.preparing import large_value_trial
+from harness.hunting.preparing.stored_preparation import StoredPreparation
 from harness.hunting.preparing.workload_trials import Trials, contained, try_on_one_cluster
 from harness.hunting.search_space.service_faults import aimed
 from harness.hunting.search_space.space import (
@@ -113,11 +115,13 @@ def prepare(
     nemesis: Sequence[str] = (),
     runs: int | None = None,
     defers: bool = False,
+    store: Path | None = None,
 ) -> Prepared:
     """Prepare a hunt of ``base`` before the monotonic time ``until``. Raises UsageError.
 
     ``on_step`` receives the current step, and ``say`` the findings. ``workload``, ``nemesis`` and ``runs`` limit
     the hunt. With ``defers``, trials that the first runs do not need are left to the hunt, which makes them later.
+    With a ``store``, what an earlier hunt of the same test and build found on real clusters is reused.
     """
     on_step("detecting which workloads and faults the system supports")
     space = search_space(base, workload, nemesis)
@@ -125,7 +129,7 @@ def prepare(
         # The built-in protocols are known to serve their workloads, and those that the user names are kept.
         may_skip = base.system not in SYSTEMS and not workload
         return _prepare_simulated(space, may_skip=may_skip)
-    return _prepare_real(base, space, until, say, on_step, runs=runs, defers=defers)
+    return _prepare_real(space, until, say, on_step, runs=runs, defers=defers, store=store)
 
 
 def _prepare_simulated(space: SearchSpace, *, may_skip: bool) -> Prepared:
@@ -146,7 +150,6 @@ def _prepare_simulated(space: SearchSpace, *, may_skip: bool) -> Prepared:
 
 
 def _prepare_real(
-    base: RunSpec,
     space: SearchSpace,
     until: float,
     say: Callable[[str], None],
@@ -154,12 +157,47 @@ def _prepare_real(
     *,
     runs: int | None,
     defers: bool,
+    store: Path | None,
 ) -> Prepared:
-    """Try the workloads on real clusters, measure the recovery time, and try large values.
+    """Prepare a hunt on real clusters. The arguments are those of ``prepare``."""
+    hunt_s = until - time.monotonic()
+    stored = None if store is None else StoredPreparation(store, space, defers=defers)
+    use: Use | None
+    if stored is not None and (reused := stored.read()):
+        space, trials, use = reused
+        recovery = f" (recovery time {space.base.recovery_s:.1f} s)" if space.base.recovery_s else ""
+        say(f"reusing the last hunt's preparation{recovery}, as the test and the build are unchanged")
+        for line in trial_lines(trials) if trials.served else ():
+            say(line)
+    else:
+        space, trials, use = _try_and_measure(space, until, say, on_step, defers=defers)
+        if stored is not None and use is not None:
+            stored.write(space, trials, use)
 
-    ``base`` has the settings as the user gave them. The other arguments are those of ``prepare``.
-    """
+    large_values_s = _time_for_large_values(space, hunt_s, runs)
+    if large_values_s and not defers:
+        on_step("trying large values")
+        obstacle = large_value_trial.obstacle(space.base, large_values_s, trials.start_s)
+        space = large_value_trial.with_outcome(space, obstacle, say)
+        large_values_s = 0.0
+
+    space = _with_fresh_reads(space, trials.pending)
+    space = _with_failures(space, trials.observed_failures)
+    trials = replace(trials, observed_failures=[], logs={})
+    return Prepared(space, trials, use, large_values_s=large_values_s)
+
+
+def _try_and_measure(
+    space: SearchSpace,
+    until: float,
+    say: Callable[[str], None],
+    on_step: Callable[[str], None],
+    *,
+    defers: bool,
+) -> tuple[SearchSpace, Trials, Use | None]:
+    """Try the workloads, and measure the recovery time. Also return what the clusters used, if there were any."""
     must_try_workloads = "requests" not in space.system.stated
+    starts_cluster = must_try_workloads or space.base.recovery_s is None
     trials = Trials(pending=[])
     hunt_s = until - time.monotonic()
     budget = _CalibrationBudget(CALIBRATION_SHARE * hunt_s)
@@ -182,20 +220,7 @@ def _prepare_real(
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     if not space.writers:  # the recovery time was not measured
         space = with_writers(space, trials.writers)
-
-    large_values_s = _time_for_large_values(space, hunt_s, runs)
-    if large_values_s and not defers:
-        on_step("trying large values")
-        obstacle = large_value_trial.obstacle(space.base, large_values_s, trials.start_s)
-        space = large_value_trial.with_outcome(space, obstacle, say)
-        large_values_s = 0.0
-
-    space = _with_fresh_reads(space, trials.pending)
-    space = _with_failures(space, trials.observed_failures)
-    trials = replace(trials, observed_failures=[], logs={})
-    has_started_cluster = must_try_workloads or base.recovery_s is None
-    use = meter.use if has_started_cluster else None
-    return Prepared(space, trials, use, large_values_s=large_values_s)
+    return space, trials, meter.use if starts_cluster else None
 
 
 def _time_for_large_values(space: SearchSpace, hunt_s: float, runs: int | None) -> float:
