@@ -8,12 +8,16 @@ from time import perf_counter
 from typing import Any, NoReturn
 
 from checkers.columns import Int64
+lazy from checkers.linearizability.refutation import Refutation
 
 CONFIGURATION_BYTES = 300
 """how many bytes a configuration of a search is assumed to take; the real number is lower"""
 UNBOUNDED = 1 << 60
 STRIDE = 1000
 """how many configurations may pass before the clock is read again"""
+PATIENCE, PATIENCE_PER_OPERATION = 20_000, 30
+"""A search that has explored more configurations of a key goes on only if one pass cannot refute the key. Most
+searches end sooner, cost less than that pass, and find the earliest violation."""
 IDLE_MAX = 100_000
 """A finished search holds on to its memory, so it is reused only if its longest key had fewer operations."""
 
@@ -99,10 +103,29 @@ class Allowance:
     def __init__(self, budget: Budget, keys: int) -> None:
         self.search: Any = None
         self._budget = budget
-        self._keys = keys
+        self.keys = keys
         self._key = -1
         self._share = budget
         self._explored = 0
+        self._start: Int64 | None = None
+        self._refute: Callable[[int], Refutation | None] = lambda _: None
+        self._refutations: dict[int, Refutation | None] = {}
+
+    def refute_with(self, start: Int64, refute: Callable[[int], Refutation | None]) -> None:
+        """End the search of a key early if ``refute`` succeeds. ``start`` is that of ``Objects``."""
+        self._start, self._refute = start, refute
+
+    def refutation(self, key: int) -> Refutation | None:
+        if key not in self._refutations:
+            self._refutations[key] = self._refute(key)
+        return self._refutations[key]
+
+    def _is_long(self, key: int) -> bool:
+        """Return whether the search of this key has used up its patience."""
+        beyond = self._share.configurations - PATIENCE
+        if beyond <= 0 or self._start is None:
+            return False
+        return bool(beyond > PATIENCE_PER_OPERATION * (self._start[key + 1] - self._start[key]))
 
     def look(self, explored: int, held: int) -> int:
         """Charge the budget for a search that has visited ``explored`` states in total and uses ``held`` bytes.
@@ -115,34 +138,15 @@ class Allowance:
             if key != self._key:
                 self._key = key
                 # A reused search that explains one key still has the last key of the check before.
-                self._share = budget.share(max(1, self._keys - key))
+                self._share = budget.share(max(1, self.keys - key))
             new = explored - self._explored
             self._explored = explored
             if self._share is not budget:
                 budget.configurations += new
             self._share.charge(new, held // CONFIGURATION_BYTES)
+            if self._is_long(key) and self.refutation(key):
+                raise BudgetExceededError("the key is refuted")
         share = self._share
         if share.configurations_max is None:
             return STRIDE
         return max(1, min(STRIDE, share.configurations_max - share.configurations + 1))
-
-
-def each_within(
-    search: Any, keys: int, decide: Callable[[int], None], position: Int64, why: dict[int, str]
-) -> None:
-    """Run a compiled search over all keys. If one key exhausts its budget, continue with the next.
-
-    ``decide(k)`` must check key k and all later keys. For each abandoned key, ``position`` receives the history index
-    that the search reached, and ``why`` the limit that it exceeded.
-    """
-    key = 0
-    while key < keys:
-        try:
-            decide(key)
-        except BudgetExceededError as e:
-            key = search.current
-            position[key] = search.proved
-            why[key] = str(e)
-            key += 1
-        else:
-            break

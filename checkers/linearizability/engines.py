@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 
 from checkers.columns import Int8, Int64
-from checkers.linearizability.budget import Budget
+from checkers.linearizability.budget import Allowance, Budget, BudgetExceededError
 from checkers.linearizability.objects import Objects
 from checkers.models import Model, ModelError
 from checkers.result import Anomaly
@@ -131,3 +131,23 @@ def engine_named(name: str) -> Engine:
 def undecided(keys: int) -> Decisions:
     """Allocate per-key verdicts for the caller to fill in, all initially DECLINED (not handled)."""
     return Decisions(np.full(keys, DECLINED, np.uint8), np.full(keys, -1, np.int64), {})
+
+
+def each_within(allowance: Allowance, decide: Callable[[int], None], decisions: Decisions) -> None:
+    """Run a compiled search over all keys. If one key exhausts its budget or is refuted, continue with the next.
+
+    ``decide(k)`` must check key k and all later keys.
+    """
+    key = 0
+    while key < allowance.keys:
+        try:
+            decide(key)
+        except BudgetExceededError as e:
+            key = allowance.search.current
+            if refuted := allowance.refutation(key):
+                decisions.status[key], decisions.position[key] = INVALID, refuted.position
+            else:
+                decisions.position[key], decisions.why[key] = allowance.search.proved, str(e)
+            key += 1
+        else:
+            break

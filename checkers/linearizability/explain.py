@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from checkers.formatting import identity
-from checkers.linearizability import rejections
+from checkers.linearizability import refutation, rejections
 from checkers.linearizability.budget import UNBOUNDED, Budget
 from checkers.linearizability.descriptions import (
     Describer,
@@ -58,6 +58,10 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
         reason = register_reason(objects, found, wrong, describer)
     else:
         reason = _contents_reason(it, around, found, describer)
+        if found.extent == Extent.NEARBY and not found.states:  # there were too many to find
+            refuted = refutation.of_model(objects, model)
+            if refuted and refuted.position == objects.end[wrong]:
+                reason.why.append(refuted.why)
     is_excerpt = found.extent == Extent.NEARBY or engine is rejections.ENGINE
     which = "the operations up to this point" if is_excerpt else "these operations"
     sentences = [

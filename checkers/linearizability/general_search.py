@@ -7,14 +7,14 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from checkers.columns import Int64
 from checkers.kernels import general_search_loop as kernel
 from checkers.kernels import view
-from checkers.linearizability.budget import Allowance, Budget, each_within
-from checkers.linearizability.engines import UNKNOWN, Decisions, Engine, undecided
-from checkers.linearizability.objects import CRASHED, NONE, Objects, flat
-from checkers.linearizability.states import Call, States
+from checkers.linearizability.budget import Allowance, Budget
+from checkers.linearizability.engines import UNKNOWN, Decisions, Engine, each_within, undecided
+from checkers.linearizability.objects import Objects, flat
+from checkers.linearizability.states import Call, States, classes
 from checkers.models import Model
+lazy from checkers.linearizability import refutation
 
 STEPS_MAX = 100_000
 """if more steps are remembered, those of states that no configuration has any more are forgotten"""
@@ -43,13 +43,15 @@ class Steps:
 
 def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
-    status, position, why = decisions
+    status, position, _ = decisions
     status[:] = UNKNOWN
-    found, steps, kinds = _loaded(objects, model, budget)
+    allowance = Allowance(budget, objects.keys)
+    allowance.refute_with(objects.start, lambda key: refutation.of_model(objects.only(key), model))
+    found, steps, kinds = _loaded(objects, model, allowance)
     reads = view(steps.reads(model))
     arguments = flat(objects.start), flat(objects.begin), flat(objects.end), kinds, reads
     results = view(status), view(position)
-    each_within(found, objects.keys, lambda key: found.decide(key, *arguments, *results), position, why)
+    each_within(allowance, lambda key: found.decide(key, *arguments, *results), decisions)
     return decisions
 
 
@@ -60,40 +62,20 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
 
     Raises BudgetExceededError.
     """
-    found, steps, kinds = _loaded(objects, model, budget)
+    found, steps, kinds = _loaded(objects, model, Allowance(budget, objects.keys))
     count = int(np.searchsorted(objects.begin, position))
     found.reads = view(steps.reads(model))
     at = found.key(flat(objects.begin), flat(objects.end), kinds, 0, count)
     return [steps.states[number] for number in found.states()] if at == position else []
 
 
-def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[kernel.Table, Steps, Any]:
+def _loaded(objects: Objects, model: Model, allowance: Allowance) -> tuple[kernel.Table, Steps, Any]:
     """Return the compiled search, the transition function, and each operation's index in ``Steps.operations``."""
-    kinds, steps = _classes(objects, model)
-    allowance = Allowance(budget, objects.keys)
+    steps = Steps(model)
+    kinds, steps.operations = classes(objects)
     found = kernel.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
     allowance.search = found
     return found, steps, flat(kinds)
-
-
-def _classes(objects: Objects, model: Model) -> tuple[Int64, Steps]:
-    """Deduplicate operations by function, argument and result. Return their indexes, and the distinct ``Steps``."""
-    invoked, completed, size, value = objects.arguments
-    crashed = objects.end == CRASHED
-    names = ((objects.f * (size + 1) + invoked + 1) * (size + 1) + completed + 1) * 2 + crashed
-    _, firsts, kinds = np.unique(names, return_index=True, return_inverse=True)
-    steps = Steps(model)
-    for at in firsts.tolist():
-        answered = int(completed[at])
-        steps.operations.append(
-            (
-                objects.fs[objects.f[at]],
-                value(int(invoked[at])),
-                None if answered == NONE else value(answered),
-                not crashed[at],
-            )
-        )
-    return kinds.astype(np.int64, copy=False).reshape(-1), steps
 
 
 ENGINE = Engine("table", decide, exact=True)

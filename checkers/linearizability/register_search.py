@@ -11,10 +11,11 @@ import numpy as np
 from checkers.kernels import register_search_loop as kernel
 from checkers.kernels import view
 from checkers.linearizability import registers
-from checkers.linearizability.budget import IDLE_MAX, Allowance, Budget, BudgetExceededError, each_within
-from checkers.linearizability.engines import DECLINED, UNKNOWN, Decisions, Engine
+from checkers.linearizability.budget import IDLE_MAX, Allowance, Budget, BudgetExceededError
+from checkers.linearizability.engines import DECLINED, UNKNOWN, Decisions, Engine, each_within
 from checkers.linearizability.objects import NONE, Objects, flat
 from checkers.models import Model, Role
+lazy from checkers.linearizability import refutation
 
 EFFORT = 3_000_000
 """how many configurations to explore for one key; a limit of time would not give the same result everywhere"""
@@ -40,12 +41,15 @@ def decide(objects: Objects, _model: Model, budget: Budget) -> Decisions:
     why = dict.fromkeys(_unsupported_keys(objects), UNSUPPORTED)
     for key in why:
         status[key] = DECLINED
-    with _loaded(objects, budget) as found:
+    decisions = Decisions(status, position, why)
+    allowance = Allowance(budget, objects.keys)
+    allowance.refute_with(objects.start, lambda key: refutation.of_register(objects.only(key)))
+    with _loaded(objects, allowance) as found:
         registers = objects.effects
         arguments = flat(objects.start), flat(registers.need), flat(registers.put), registers.initial
         results = view(status), view(position)
-        each_within(found, objects.keys, lambda key: found.decide(key, *arguments, *results), position, why)
-    return Decisions(status, position, why)
+        each_within(allowance, lambda key: found.decide(key, *arguments, *results), decisions)
+    return decisions
 
 
 _idle: list[kernel.Search] = []
@@ -53,8 +57,7 @@ _idle: list[kernel.Search] = []
 
 
 @contextmanager
-def _loaded(objects: Objects, budget: Budget) -> Iterator[kernel.Search]:
-    allowance = Allowance(budget, objects.keys)
+def _loaded(objects: Objects, allowance: Allowance) -> Iterator[kernel.Search]:
     if _idle:
         found = _idle.pop()
         found.again(allowance.look)
@@ -83,7 +86,7 @@ def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Vio
     """Find up to ``most`` linearizability violations of one register; fewer or none if the budget runs out."""
     positions, states = np.empty(most, np.int64), np.empty(objects.effects.size, np.int64)
     need, put, _, initial, value = objects.effects[:5]
-    with _loaded(objects, budget.counted(EFFORT)) as found:
+    with _loaded(objects, Allowance(budget.counted(EFFORT), objects.keys)) as found:
         m = len(objects.begin)
         values = found.number(0, 0, m, flat(need), flat(put), initial)
         try:

@@ -5,12 +5,28 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from checkers.models import INCONSISTENT, Model
+import numpy as np
 
-NONE = -1
+from checkers.columns import Int64
+from checkers.linearizability.objects import CRASHED, NONE, Objects
+from checkers.models import INCONSISTENT, Model
 
 Call = tuple[str, Any, Any, bool]
 """A step's arguments after the state: function, invoked value, completed value, whether the outcome is known."""
+
+
+def classes(objects: Objects) -> tuple[Int64, list[Call]]:
+    """Deduplicate operations by function, argument and result. Return their indexes, and the distinct calls."""
+    invoked, completed, size, value = objects.arguments
+    crashed = objects.end == CRASHED
+    names = ((objects.f * (size + 1) + invoked + 1) * (size + 1) + completed + 1) * 2 + crashed
+    _, firsts, kinds = np.unique(names, return_index=True, return_inverse=True)
+    columns = (column[firsts].tolist() for column in (objects.f, invoked, completed, ~crashed))
+    calls = [
+        (objects.fs[f], value(asked), None if answered == NONE else value(answered), known)
+        for f, asked, answered, known in zip(*columns, strict=True)
+    ]
+    return kinds.astype(np.int64, copy=False).reshape(-1), calls
 
 
 class States:

@@ -7,13 +7,34 @@ A dequeue or pop returns nil if the container is empty, so nil cannot be an elem
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterator
+from math import inf
 from typing import Any
 
 from checkers.models.model import INCONSISTENT, Model, ModelError
+from checkers.models.outlines import Adds, Fact, Outline, Sees, Uses
 from checkers.models.tabled import Function, shown, tabled
 
 State = tuple[Any, ...]
+SIZE, COPIES = ("the number of elements",), "the number of copies of"
+
+
+def _facts(f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+    if f in ("enqueue", "push"):
+        yield from (Adds(SIZE, 1), Adds((COPIES, invoked), 1))
+    elif not known:
+        yield Adds(SIZE, -1)
+    elif completed is None:
+        yield Sees(SIZE, 0, 0)
+    elif f == "peek":
+        yield Sees((COPIES, completed), 1, inf)
+    else:
+        yield from (Uses((COPIES, completed)), Uses(SIZE))
+
+
+def _contents(state: Any) -> list[Fact]:
+    return [Adds(SIZE, len(state)), *(Adds((COPIES, one), n) for one, n in Counter(state).items())]
 
 
 def _container(
@@ -35,7 +56,15 @@ def _container(
         return state if not known or completed == (state[at] if state else None) else INCONSISTENT
 
     functions: dict[str, Function] = {put: add, take: remove, "peek": peek}
-    return tabled(name, (), functions, reads=("peek",), engines=(engine, "table"), puts=(put,))
+    return tabled(
+        name,
+        (),
+        functions,
+        reads=("peek",),
+        engines=(engine, "table"),
+        puts=(put,),
+        outline=Outline(_facts, _contents),
+    )
 
 
 def _last(state: State, element: Any) -> State:
@@ -122,4 +151,5 @@ UNORDERED_QUEUE = tabled(
     {"enqueue": _put_anywhere, "dequeue": _take_any},
     engines=("unordered-queue", "table"),
     puts=("enqueue",),
+    outline=Outline(_facts, lambda groups: _contents(groups[0])),
 )

@@ -8,12 +8,16 @@ CP subsystem with Jepsen".)
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from checkers.models.model import INCONSISTENT, Model, ModelError, thaw
-from checkers.models.tabled import shown, tabled
+from checkers.models.outlines import Adds, Fact, Outline, Reads, Rises, Uses, Writes
+from checkers.models.tabled import Function, shown, tabled
 
 FREE, HELD = "free", "held"
+FREE_PERMITS, TAKEN_PERMITS = ("the number of free permits",), ("the number of permits in use",)
+OWNER = ("the owner",)
 
 
 def _acquire(state: Any, *_: Any) -> Any:
@@ -37,7 +41,12 @@ def semaphore(permits: int, name: str = "semaphore") -> Model:
     def release(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
         return state + _wanted(invoked) if state + _wanted(invoked) <= permits else INCONSISTENT
 
-    return tabled(name, permits, {"acquire": acquire, "release": release})
+    def facts(f: str, invoked: Any, _completed: Any, _known: bool) -> list[Fact]:
+        source, target = (FREE_PERMITS, TAKEN_PERMITS) if f == "acquire" else (TAKEN_PERMITS, FREE_PERMITS)
+        return [Uses(source, _wanted(invoked)), Adds(target, _wanted(invoked))]
+
+    outline = Outline(facts, lambda free: [Adds(FREE_PERMITS, free), Adds(TAKEN_PERMITS, permits - free)])
+    return tabled(name, permits, {"acquire": acquire, "release": release}, outline=outline)
 
 
 def _wanted(invoked: Any) -> int:
@@ -77,7 +86,29 @@ def _lock(name: str, *, times_max: int | None, fenced: bool) -> Model:
             return Held(highest=state.highest)
         return state._replace(times=state.times - 1)
 
-    return tabled(name, Held(), {"acquire": acquire, "release": release}, owned=True)
+    def facts(f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+        owner, is_reentrant = _owner(invoked), times_max != 1
+        holds = ("the number of holds by", owner)
+        if f == "release":
+            yield from (Uses(holds), Reads(OWNER, (owner,)), Writes(OWNER, None, is_certain=not is_reentrant))
+            yield Adds(FREE_PERMITS, 1)
+            return
+        yield from (
+            Adds(holds, 1),
+            Reads(OWNER, (None, owner) if is_reentrant else (None,)),
+            Writes(OWNER, owner),
+        )
+        if not is_reentrant:
+            yield Uses(FREE_PERMITS)
+        if fenced and known and (fence := _fence(invoked[1], completed)):
+            yield Rises(("the fencing token",), fence, is_new=not is_reentrant)
+
+    def start(state: Held) -> list[Fact]:
+        holds = Adds(("the number of holds by", state.owner), state.times)
+        return [Writes(OWNER, state.owner), Adds(FREE_PERMITS, int(not state.times)), holds]
+
+    functions: dict[str, Function] = {"acquire": acquire, "release": release}
+    return tabled(name, Held(), functions, owned=True, outline=Outline(facts, start))
 
 
 def _owner(invoked: Any) -> Any:

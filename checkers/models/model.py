@@ -8,10 +8,12 @@ acceptable.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, IntEnum
 from typing import Any, Final, Literal
+
+from checkers.models.outlines import OUTLINES, STATE, Fact, Outline, Reads, Writes, one_cell
 
 
 class ModelError(ValueError):
@@ -162,6 +164,15 @@ def effect(model: Model, f: str, invoked: Any, completed: Any) -> tuple[Any, Any
     return invoked if role == Role.CAS else (ANY, KEEP)
 
 
+def register_facts(model: Model, f: str, invoked: Any, completed: Any) -> Iterator[Fact]:
+    """Outline an operation that has a role. Raises ModelError."""
+    need, put = effect(model, f, invoked, completed)
+    if need is not ANY:
+        yield Reads(STATE, (need,))
+    if put is not KEEP:
+        yield Writes(STATE, put)
+
+
 _ENGINES = ("zones", "search")
 REFUSED_CAS = "refused cas"
 """A model's ``step`` receives a compare-and-set under this name if it found another value."""
@@ -177,6 +188,10 @@ def with_strict_cas(model: Model) -> Model:
             return INCONSISTENT if invoked[0] == state else state
         return model.step(state, f, invoked, completed, known)
 
+    if (outline := OUTLINES.get(model.step)) is not None:
+        OUTLINES[step] = outline._replace(
+            of=lambda f, *more: () if f == REFUSED_CAS else outline.of(f, *more)
+        )
     return replace(
         model,
         step=step,
@@ -210,6 +225,8 @@ def register_model(
     reads = frozenset(f for f, role in roles.items() if role in (Role.READ, Role.MISMATCH))
     puts = frozenset(f for f, role in roles.items() if role == Role.WRITE)
     model = Model(name, initial, step, reads, roles, engines, refusals, puts=puts, functions=frozenset(roles))
+    stepless = replace(model, step=lambda *_: INCONSISTENT)  # an outline must not keep its step alive
+    OUTLINES[step] = Outline(lambda f, asked, got, _: register_facts(stepless, f, asked, got), one_cell)
     return model
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from checkers.models.model import Model, ModelError, Role
+from checkers.models.outlines import OUTLINES, SOME_VALUE, one_cell
 
 UNKNOWN = "<an unknown initial value>"
 """the state of a register that nobody has read or changed yet"""
@@ -36,5 +37,7 @@ def prefilled(model: Model) -> Model:
                 )
         return model.step(state, f, invoked, completed, known)
 
+    if (outline := OUTLINES.get(model.step)) is not None:
+        OUTLINES[step] = outline._replace(start=lambda _: one_cell(SOME_VALUE))
     # The search assumes that ``reads`` keep the state, but here the first one fixes it.
     return replace(model, initial=UNKNOWN, step=step, reads=frozenset(), roles=None, engines=("table",))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
 from checkers.models.model import INCONSISTENT, Model, ModelError, freeze
+from checkers.models.outlines import OUTLINES, STATE, Fact, Reads, Sees, Writes
 
 PREVIOUS, NEW, SUCCESS, IGNORED = MEANINGS = ("previous", "new", "success", "ignored")
 """What an update may return. ``success`` is true or false (1 or 0): whether a cas found the value that it expected,
@@ -43,4 +44,19 @@ def returning(model: Model, returns: Mapping[str, str]) -> Model:
             fits = completed == (state if meaning == PREVIOUS else after)
         return after if fits else INCONSISTENT
 
+    def facts(f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+        meaning = checked.get(f) if known else None
+        for fact in outline.of(f, invoked, completed, known):
+            if f != "cas" or meaning is None:
+                yield fact
+            elif isinstance(fact, Writes):  # such a cas also completes if it does not apply
+                yield Writes(fact.name, fact.value, is_certain=False)
+        if meaning == PREVIOUS and model.roles is not None:
+            yield Reads(STATE, (completed,))
+        elif meaning in (PREVIOUS, NEW) and model.name == "counter" and type(completed) is int:
+            yield Sees(STATE, completed, completed)
+
+    if model.step in OUTLINES and (model.roles is not None or "cas" not in checked):
+        outline = OUTLINES[model.step]
+        OUTLINES[step] = outline._replace(of=facts)
     return replace(model, step=step, roles=None, engines=("table",), puts=model.puts - checked.keys())

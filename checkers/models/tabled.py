@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from checkers.models.model import Model, Role, thaw, unknown_operation
+from checkers.models.outlines import OUTLINES, Outline
 
 Function = Callable[[Any, Any, Any, bool], Any]
 
@@ -20,6 +21,7 @@ def tabled(
     engines: tuple[str, ...] = ("table",),
     owned: bool = False,
     puts: Iterable[str] = (),
+    outline: Outline | None = None,
 ) -> Model:
     """Build a model from ``functions``, which maps each operation name to its state transition function."""
 
@@ -29,6 +31,8 @@ def tabled(
             raise unknown_operation(name, f, functions)
         return function(state, invoked, completed, known)
 
+    if outline is not None:
+        OUTLINES[step] = outline
     return Model(
         name,
         initial,

@@ -2,12 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from math import inf
 from typing import Any, NamedTuple
 
 from checkers.models.model import INCONSISTENT, REGISTERS, Model, ModelError, Role, freeze, register_model
+from checkers.models.outlines import (
+    SOME_VALUE,
+    STATE,
+    Adds,
+    Fact,
+    Outline,
+    Reads,
+    ReadsAll,
+    Rises,
+    Sees,
+    Writes,
+)
 from checkers.models.tabled import shown, tabled
+
+LENGTH, CHARACTERS, VERSION = ("the length",), ("the number of characters",), ("the version",)
+COPIES, PRESENCE = "the number of copies of", "the presence of"
+
+
+def _parts(value: Any) -> Iterator[tuple[Any, int]]:
+    """Yield the amounts that describe a string or a list: its length, and how often it has each item."""
+    items = value if isinstance(value, (str, tuple)) else ()
+    yield CHARACTERS if isinstance(value, str) else LENGTH, len(items)
+    yield from (((COPIES, item), count) for item, count in Counter(items).items())
+
+
+def _grows(value: Any) -> list[Fact]:
+    return [Adds(name, count) for name, count in _parts(value)]
+
 
 # --- one key of a key-value store
 
@@ -20,10 +49,15 @@ def _put(_state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return invoked
 
 
-def _cas(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
+def _pair(invoked: Any) -> tuple[Any, Any]:
     if not isinstance(invoked, tuple) or len(invoked) != 2:
         raise ModelError(f"the value of a cas must be [from, to], got {shown(invoked)}")
-    return invoked[1] if invoked[0] == state else INCONSISTENT
+    return invoked
+
+
+def _cas(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
+    expected, new = _pair(invoked)
+    return new if expected == state else INCONSISTENT
 
 
 def _append(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
@@ -37,6 +71,26 @@ def _append(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
         f"cannot append {shown(invoked)}: expected the current value to be a string, a list or nil, got "
         f"{shown(state)}"
     )
+
+
+def _kv_facts(absent: Any, f: str, invoked: Any, completed: Any) -> Iterator[Fact]:
+    if f == "get":
+        yield Reads(STATE, (completed,))
+        for name, count in _parts(completed):
+            yield Sees(name, count, count if name in (LENGTH, CHARACTERS) else inf)
+    elif f == "contains":
+        yield from [Reads(STATE, (absent,))] if completed == freeze(False) else ()
+    elif f == "append":
+        # A string adds its characters to a string, and itself to a list.
+        yield from (Writes(STATE, SOME_VALUE), *_grows((invoked,)))
+        yield from _grows(invoked) if isinstance(invoked, str) else ()
+    else:
+        if f == "cas":
+            expected, invoked = _pair(invoked)
+            yield Reads(STATE, (expected,))
+        value = absent if f == "delete" else invoked
+        yield from (Writes(STATE, value), *_grows(value))
+        yield from (Adds(name, -inf, is_certain=False) for name in (LENGTH, CHARACTERS))
 
 
 def kv(name: str, initial: Any) -> Model:
@@ -68,7 +122,14 @@ def kv(name: str, initial: Any) -> Model:
     }
     engines = ("zones", "append", "search", "table")
     puts = ("put", "append", "delete")
-    return tabled(name, absent, functions, reads=("get", "contains"), roles=roles, engines=engines, puts=puts)
+    outline = Outline(
+        lambda f, invoked, completed, _: _kv_facts(absent, f, invoked, completed),
+        lambda state: [Writes(STATE, state), *_grows(state)],
+    )
+    reads = ("get", "contains")
+    return tabled(
+        name, absent, functions, reads=reads, roles=roles, engines=engines, puts=puts, outline=outline
+    )
 
 
 KV = kv("kv", None)
@@ -116,11 +177,28 @@ def _read_version(state: Versioned, _invoked: Any, completed: Any, known: bool) 
     return state if value == state.value and reported in (None, state.version) else INCONSISTENT
 
 
+def _versioned_facts(f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+    version, result = _versioned(completed) if known else (None, None)
+    if type(version) is int:
+        yield from (Sees(VERSION, version, version), Rises(VERSION, version, is_new=f != "read"))
+    if f == "read":
+        yield Reads(STATE, (result,))
+        return
+    value = _versioned(invoked)[1]
+    if f == "cas":
+        expected, value = _pair(value)
+        yield Reads(STATE, (expected,))
+    yield from (Writes(STATE, value), Adds(VERSION, 1))
+
+
 VERSIONED_REGISTER = tabled(
     "versioned-register",
     Versioned(0, None),
     {"read": _read_version, "write": _write_version, "cas": _cas_version},
     reads=("read",),
+    outline=Outline(
+        _versioned_facts, lambda state: [Writes(STATE, state.value), Adds(VERSION, state.version)]
+    ),
 )
 """Values are [version, value], with versions counted as in etcd: the first write returns 1, the next 2.
 
@@ -165,7 +243,24 @@ def multi_register(
         return frozenset(registers.items())
 
     functions = dict.fromkeys(("txn", "read", "write"), transact)
-    return tabled(name, start or frozenset(), functions, puts=functions)
+    outline = Outline(
+        _transaction_facts,
+        lambda state: [Writes(("register", register), value) for register, value in state],
+        SOME_VALUE if start is None else default,
+    )
+    return tabled(name, start or frozenset(), functions, puts=functions, outline=outline)
+
+
+def _transaction_facts(_f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+    written: dict[Any, Any] = {}
+    for f, register, value in _micro_ops(completed if known else invoked):
+        if f == "write":
+            written[register] = value
+        elif register not in written:
+            yield Reads(("register", register), (value,))
+        elif value != written[register]:
+            yield Reads(("after its own write, register", register), ())
+    yield from (Writes(("register", register), value) for register, value in written.items())
 
 
 _MICRO = {"read": "read", "write": "write", "r": "read", "w": "write"}
@@ -231,6 +326,10 @@ def _read_list(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     return state if (completed or ()) == state else INCONSISTENT
 
 
+def _list_facts(f: str, invoked: Any, completed: Any, _known: bool) -> list[Fact]:
+    return _grows((invoked,)) if f == "append" else [Sees(name, n, n) for name, n in _parts(completed)]
+
+
 APPEND_LIST = tabled(
     "append-list",
     (),
@@ -238,6 +337,7 @@ APPEND_LIST = tabled(
     reads=("read",),
     engines=("append", "table"),
     puts=("append",),
+    outline=Outline(_list_facts, _grows),
 )
 """append adds an element at the end; read returns the whole list (nil: the empty one)"""
 
@@ -265,6 +365,16 @@ def _read_counter(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     return _get(state, invoked, 0 if completed is None else completed, known)
 
 
+def _counter_facts(f: str, invoked: Any, completed: Any, _known: bool) -> list[Fact]:
+    if f == "read":
+        total = 0 if completed is None else completed
+        return [Sees(STATE, total, total)] if isinstance(total, (int, float)) else [Reads(STATE, (total,))]
+    amount = _amount(invoked, -1 if f == "dec" else 1)
+    if isinstance(amount, float):  # how a sum is rounded depends on the order
+        return [Adds(STATE, inf, is_certain=False), Adds(STATE, -inf, is_certain=False)]
+    return [Adds(STATE, amount)]
+
+
 COUNTER = tabled(
     "counter",
     0,
@@ -272,6 +382,7 @@ COUNTER = tabled(
     reads=("read",),
     engines=("counter", "table"),
     puts=("add", "inc", "dec"),
+    outline=Outline(_counter_facts, lambda total: [Adds(STATE, total)]),
 )
 """a counter that starts at 0; add, inc and dec change it by their value, or by 1 without one; null is read as 0"""
 
@@ -316,6 +427,21 @@ def _read_set(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     return state if frozenset(completed or ()) == state else INCONSISTENT
 
 
+def _set_facts(f: str, invoked: Any, completed: Any, known: bool) -> Iterator[Fact]:
+    if f == "read":
+        yield ReadsAll([(PRESENCE, one) for one in (completed if isinstance(completed, tuple) else ())])
+        return
+    step = {"add": _add_element, "remove": _remove_element}.get(f, _contains)
+    states = {False: frozenset(), True: frozenset({invoked})}
+    fitting = [
+        was for was, state in states.items() if step(state, invoked, completed, known) is not INCONSISTENT
+    ]
+    if len(fitting) == 1:
+        yield Reads((PRESENCE, invoked), (*fitting,))
+    if f != "contains":
+        yield Writes((PRESENCE, invoked), f == "add")
+
+
 SET = tabled(
     "set",
     frozenset(),
@@ -323,5 +449,8 @@ SET = tabled(
     reads=("contains", "read"),
     engines=("set", "table"),
     puts=("add", "remove"),
+    outline=Outline(
+        _set_facts, lambda state: [Writes((PRESENCE, one), value=True) for one in state], default=False
+    ),
 )
 """add and remove may answer true or false: whether the set changed; read returns all elements"""

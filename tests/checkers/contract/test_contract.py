@@ -26,6 +26,8 @@ SAME_VERDICT = (
     "columns.SHORT",
     "running.KEPT_MAX",
     "collections.set_columns.BLOCK",
+    "linearizability.budget.PATIENCE",
+    "linearizability.budget.PATIENCE_PER_OPERATION",
     "linearizability.datatypes.appends.SHOWN_MAX",
     "linearizability.datatypes.containers.DEALT_MAX",
     "linearizability.datatypes.sets.SHOWN_MAX",

@@ -258,7 +258,7 @@ def objects_of(steps):
 
 def test_a_spent_budget_is_unknown_and_the_proved_prefix_is_possible():
     steps = busy(Random(1), 480, 8, 6, 0.15, 0)
-    objects = objects_of([*steps, ("read", None, 99, 10_000, 10_001)])
+    objects = objects_of(steps)
     seen = set()
     for configurations in (1, 10, 100, 300):
         budget = effort(configurations)
