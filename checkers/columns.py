@@ -21,8 +21,9 @@ A ``History`` is also a sequence of ``Op``, which it creates on access. Its file
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from itertools import islice, pairwise
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple, overload
 
@@ -55,10 +56,10 @@ FAR = 1 << 62
 """magnitude above which index arithmetic could overflow 64 bits"""
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
-BULK = 1 << 14
-"""number of rows converted to ``Op`` objects per batch"""
-SHORT = 8
-"""lists up to this length are not worth an array operation"""
+BULK = 1 << 12
+"""number of rows converted to ``Op`` objects per batch; fewer if they hold long lists"""
+SHORT = 32
+"""so few values are not worth an array operation"""
 PLAIN_COLUMNS = {
     "index": np.int64,
     "time": np.int64,
@@ -162,7 +163,7 @@ class History(Sequence[Op]):
     def __getitem__(self, at: slice) -> list[Op]: ...
     def __getitem__(self, at: int | slice) -> Op | list[Op]:
         if isinstance(at, slice):
-            return list(self._made(at, self.decoder()))
+            return self._made(at)
         process, node = self.process.item(at), self.node.item(at)
         key, value, error = self.key, self.value, self.error
         return Op(
@@ -179,9 +180,9 @@ class History(Sequence[Op]):
 
     def __iter__(self) -> Iterator[Op]:
         """Yield an ``Op`` object for each row. Creating one takes about a microsecond."""
-        decode = self.decoder()
-        for start in range(0, len(self), BULK):
-            yield from self._made(slice(start, start + BULK), decode)
+        size = max(1, min(BULK, 4 * BULK * len(self) // (len(self.pool.kind) + 1)))
+        for start in range(0, len(self), size):
+            yield from self._made(slice(start, start + size))
 
     def rows(self, which: Any) -> History:
         """Select ops by their positions or by a mask, as a new history in that order."""
@@ -195,47 +196,60 @@ class History(Sequence[Op]):
 
     def picked(self, positions: Int64) -> list[Op]:
         """Return the rows at ``positions`` as ``Op`` objects."""
-        return list(self._made(positions, self.decoder()))
+        return self._made(positions)
 
-    def _made(self, part: slice | Int64, decode: Callable[[int, int], Any]) -> Iterator[Op]:
-        names, fs, strings = self.names, self.fs, self.strings
-        keys, values, errors = (_pairs(c, part) for c in (self.key, self.value, self.error))
-        fixed = (self.index, self.time, self.process, self.type, self.f, self.node)
-        for index, time, process, kind, f, node, key, value, error in zip(
-            *(array[part].tolist() for array in fixed), keys, values, errors, strict=True
-        ):
-            yield Op(
-                index,
-                time,
-                process if process >= 0 else names[-1 - process],
-                TYPES[kind],
-                fs[f],
-                decode(*key),
-                decode(*value),
-                None if node < 0 else strings[node],
-                decode(*error),
-            )
+    def _made(self, part: slice | Int64) -> list[Op]:
+        process, node = self.process[part].tolist(), self.node[part].tolist()
+        keys, values, errors = (
+            self.decoded(kind[part], word[part]) for kind, word in (self.key, self.value, self.error)
+        )
+        columns = (
+            self.index[part].tolist(),
+            self.time[part].tolist(),
+            [number if number >= 0 else self.names[-1 - number] for number in process],
+            map(TYPES.__getitem__, self.type[part].tolist()),
+            map(self.fs.__getitem__, self.f[part].tolist()),
+            keys,
+            values,
+            [None if code < 0 else self.strings[code] for code in node],
+            errors,
+        )
+        return [*map(Op, *columns, strict=True)]
 
-    def decoder(self) -> Callable[[int, int], Any]:
-        """Return a function that does the same as ``decode``, but faster if there are many values to decode."""
-        strings, pool = self.strings, self.pool
+    def decoded(self, kind: Int8, word: Int64) -> list[Any]:
+        """Do the same as ``decode`` for many values, much faster: one type and one level of nesting at a time."""
+        if len(kind) <= SHORT:
+            return [*map(self.decode, kind.tolist(), word.tolist(), strict=True)]
+        tags = np.flatnonzero(np.bincount(kind)).tolist()
+        if len(tags) == 1:
+            return self._decoded_alike(tags[0], word)
+        values = np.empty(len(kind), object)
+        for tag in tags:
+            which = kind == tag
+            some = self._decoded_alike(tag, word[which])
+            values[which] = np.fromiter(some, object, len(some))
+        found: list[Any] = values.tolist()
+        return found
 
-        def decode(kind: int, word: int) -> Any:
-            if kind == INT:
-                return word
-            if kind == NIL:
-                return None
-            if kind == STR:
-                return strings[word]
-            if kind == LIST and (size := int(pool.word[word])) > SHORT:
-                span = slice(word + 1, word + 1 + size)
-                if (pool.kind[span] == INT).all():
-                    return pool.word[span].tolist()
-            if kind == BOOL:
-                return bool(word)
-            return self.decode(kind, word)
-
-        return decode
+    def _decoded_alike(self, kind: int, word: Int64) -> list[Any]:
+        if kind == NIL:
+            return [None] * len(word)
+        if kind in (STR, OTHER):
+            table: list[Any] = self.strings if kind == STR else self.others
+            return [*map(table.__getitem__, word.tolist())]
+        if kind not in (LIST, MAP):
+            numbers: list[Any] = (
+                word.view(np.float64) if kind == FLOAT else word != 0 if kind == BOOL else word
+            ).tolist()
+            return numbers
+        sizes = self.pool.word[word] * (1 if kind == LIST else 2)
+        ends = np.cumsum(sizes)
+        places = np.arange(ends[-1]) + np.repeat(word + 1 - (ends - sizes), sizes)
+        items = self.decoded(self.pool.kind[places], self.pool.word[places])
+        if kind == MAP:
+            entries = zip(items[::2], items[1::2], strict=True)
+            return [dict(islice(entries, size)) for size in (sizes // 2).tolist()]
+        return [items[begin:end] for begin, end in pairwise([0, *ends.tolist()])]
 
     def decode(self, kind: int | np.integer[Any], word: int | np.integer[Any]) -> Any:
         """Decode a type tag (``kind``) and its 64-bit payload (``word``) into a JSON value."""
@@ -248,10 +262,7 @@ class History(Sequence[Op]):
         if kind in (LIST, MAP):
             size = int(self.pool.word[word]) * (1 if kind == LIST else 2)
             span = slice(word + 1, word + 1 + size)
-            items = [
-                self.decode(k, w)
-                for k, w in zip(self.pool.kind[span].tolist(), self.pool.word[span].tolist(), strict=True)
-            ]
+            items = self.decoded(self.pool.kind[span], self.pool.word[span])
             return items if kind == LIST else dict(zip(items[::2], items[1::2], strict=True))
         if kind == BOOL:
             return bool(word)
@@ -348,10 +359,6 @@ def pool_of(taken: Packing) -> Column:
     """Return the column that stores the items of all lists and maps encoded so far (``History.pool``)."""
     used = taken.used
     return Column(np.array(taken.pool_kinds[:used], np.uint8), np.array(taken.pool_words[:used], np.int64))
-
-
-def _pairs(column: Column, part: slice | Int64) -> Iterable[tuple[int, int]]:
-    return zip(column.kind[part].tolist(), column.word[part].tolist(), strict=True)
 
 
 def columnar(history: Sequence[Op]) -> History:

@@ -10,6 +10,7 @@ import msgspec
 from checkers.history import NEMESIS, Op
 from checkers.runs.earlier import upgrade_fault
 from splitbrain_io.english import listing
+lazy from checkers import columns
 
 PHASE = "phase"
 MAIN, FINAL = "main", "final"
@@ -150,6 +151,8 @@ def faults(history: Iterable[Op]) -> list[Fault]:
     """Extract the faults from a history, sorted by fault number. Malformed nemesis ops are ignored."""
     families: dict[int, str] = {}
     ops: dict[int, dict[str, Op]] = {}
+    if isinstance(history, columns.History):
+        history = history.rows(history.process == columns.NEMESIS)
     for op in history:
         value = op.value
         if op.process != NEMESIS or op.f == PHASE or not isinstance(value, dict):

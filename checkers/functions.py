@@ -150,7 +150,7 @@ def as_transactions(history: History, besides: Collection[str] = ()) -> History:
         those = invoked & (history.f == code)
         if history.fs[code] in besides or history.fs[code] == TXN or not lists[those].all():
             continue
-        if all(is_transaction(op.value) for op in history.picked(np.flatnonzero(those))):
+        if all(is_transaction(op.value) for op in history.rows(those)):
             names[history.fs[code]] = TXN
     return renamed(history, names) if names else history
 

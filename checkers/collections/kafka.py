@@ -30,12 +30,14 @@ from checkers.collections.kafka_delivery import Delivery, Undelivered
 from checkers.collections.kafka_log import (
     POLL,
     SEND,
+    Batch,
     Log,
     Message,
     Send,
     Witness,
+    batches,
     indeterminate_sends,
-    messages,
+    sends_among,
     uncommitted_polls,
 )
 from checkers.declarations import (
@@ -69,12 +71,13 @@ STALE_HINT = (
 )
 COMMITS_KEPT = "Reads of committed offsets reflect the acknowledged commits, and no others."
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
+Names = list[tuple[str, Hashable]]
+"""the key and the ``identity`` of each message that an operation sends"""
 
 
-class Step(NamedTuple):
+class Step(Message):
     """A message, and the operation that sent or polled it."""
 
-    message: Message
     by: Witness
 
 
@@ -196,6 +199,7 @@ class Kafka(Running):
         self._prefilled = self.option("prefilled")
         self._pairs: list[Pair] = []
         self._last: dict[int | str, dict[tuple[str, str], Step]] = {}
+        self._sending: dict[int | str, Names] = {}
         self._subscribed: set[int | str] = set()
         self._indeterminate: dict[int, tuple[Witness, list[Message]]] = {}
         """index of an invocation of unknown outcome -> the operation, and its sends with a known offset"""
@@ -222,9 +226,11 @@ class Kafka(Running):
     def began(self, op: Op, position: int) -> None:
         if op.f in MESSAGE_FUNCTIONS:
             self._precedence.began(op, position)
-            for message in messages(op):
-                if message.kind == SEND:
-                    self._log(message.key).add(Send(message.value, op))
+            found = batches(op)
+            self._sending[op.process] = sends_among(found)
+            for batch in found:
+                if batch.kind == SEND:
+                    self._log(batch.key).add(Send(batch.rows[0][1], op))
         else:
             is_marked = self._final_from is not None and op.index >= self._final_from
             self._commits.began(op, is_final=self._is_final or is_marked)
@@ -233,14 +239,15 @@ class Kafka(Running):
         self._delivery.ended(invoke, op)
         if invoke.f in MESSAGE_FUNCTIONS:
             self._precedence.ended(invoke, op, end)
-            self._record_send_outcomes(invoke, op)
-            if op.type != "ok":
-                self._record_uncommitted_polls(invoke, op)
+            sending = self._sending.pop(op.process)
+            self._record_send_outcomes(invoke, op, sending)
             if op.type == "ok":
-                self._on_ok(invoke, op)
-            elif op.type == "info" and any(m.kind == SEND for m in messages(invoke)):
-                self._check_order(invoke, op, [m for m in messages(invoke) if m.kind == SEND])
-                self._defer_indeterminate_sends(invoke, op)
+                self._on_ok(invoke, op, sending)
+            else:
+                self._record_uncommitted_polls(invoke, op)
+            if op.type == "info" and sending:
+                self._check_order(Witness(invoke, op), [one for one in batches(invoke) if one.kind == SEND])
+                self._defer_indeterminate_sends(invoke, op, sending)
         elif invoke.f in ("assign", "subscribe"):
             if op.type != "fail":
                 kept = {str(key) for key in invoke.value} if isinstance(invoke.value, list | tuple) else set()
@@ -252,22 +259,19 @@ class Kafka(Running):
         if op.type == "info":
             self._last.pop(op.process, None)
 
-    def _record_send_outcomes(self, invoke: Op, op: Op) -> None:
+    def _record_send_outcomes(self, invoke: Op, op: Op, sending: Names) -> None:
         """Record the outcome of an operation's sends. Report an aborted read (G1a) if a failed send was polled."""
-        for message in messages(invoke):
-            if message.kind != SEND:
-                continue
-            log = self._log(message.key)
-            send = log.sends[identity(message.value)]
+        for key, name in sending:
+            log = self._logs[key]
+            send = log.sends[name]
             if send.invoke is invoke:
                 send.done, send.type = op, op.type
-                seen = log.polls.get(identity(message.value))
-                if op.type == "fail" and seen is not None:
-                    self._report_aborted_read(log, send, seen)
+                if op.type == "fail" and name in log.polls:
+                    self._report_aborted_read(log, send, log.polls[name])
             elif op.type == "fail":
-                log.repeats[identity(message.value)] -= 1
+                log.repeats[name] -= 1
 
-    def _defer_indeterminate_sends(self, invoke: Op, op: Op) -> None:
+    def _defer_indeterminate_sends(self, invoke: Op, op: Op, sending: Names) -> None:
         """Remember the sends of an operation with an unknown outcome, if their offsets are known.
 
         They are treated as successful once any message of that operation is polled.
@@ -276,10 +280,9 @@ class Kafka(Running):
         if not sent:
             return
         self._indeterminate[invoke.index] = Witness(invoke, op), sent
-        names = [(m.key, identity(m.value)) for m in messages(invoke) if m.kind == SEND]
         if any(
             name in self._log(key).polls and self._log(key).sends[name].invoke is invoke
-            for key, name in names
+            for key, name in sending
         ):
             self._confirm_sends(invoke)
 
@@ -293,40 +296,47 @@ class Kafka(Running):
                 log.sends[name].confirmed = True
                 self._record_offset(log, message, name, by)
 
-    def _on_ok(self, invoke: Op, op: Op) -> None:
+    def _on_ok(self, invoke: Op, op: Op, sending: Names) -> None:
         by = Witness(invoke, op)
-        found = messages(op)
-        _check_answer(invoke, op, found)
+        found = batches(op)
+        if sends_among(found) != sending:
+            raise MalformedHistoryError(
+                f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
+                f"{op.value!r}, expected {invoke.value!r}"
+            )
         self._delivery.succeeded(by, found)
-        sending = {(m.key, identity(m.value)) for m in found if m.kind == SEND}
-        self._counts["polls"] += any(m.kind == POLL for m in found) or invoke.f == "poll"
-        for message in found:
-            log, name = self._log(message.key), identity(message.value)
-            if message.offset is not None:
-                self._record_offset(log, message, name, by)
-            if message.kind == SEND:
-                self._counts["sends"] += 1
-                continue
-            self._counts["messages_polled"] += 1
-            if (message.key, name) in sending and log.only_send(name):
-                self._report(
-                    "precommitted-read",
-                    [by],
-                    f"{_describe_operation(by)} polled {_describe_message(message)}, an uncommitted "
-                    "message from the same transaction",
-                )
-            self._poll(log, message, name, by)
-            self._precedence.polled(invoke, message.key, name)
-        self._check_order(invoke, op, found)
+        own, polled = set(sending), []
+        always_check = self._prefilled or bool(own)
+        for batch in found:
+            key = batch.key
+            log = self._logs.get(key) or self._log(key)
+            for offset, value in batch.rows:
+                name = value if type(value) is int else identity(value)
+                if batch.kind == SEND:
+                    if offset is not None:
+                        self._record_offset(log, Message(SEND, key, offset, value), name, by)
+                    continue
+                # Most messages were polled before, by other consumers, and show nothing new.
+                seen = log.polled_at.get(offset)
+                if seen is None or seen.name != name or always_check:
+                    self._poll(log, Message(POLL, key, offset, value), name, by, is_own=(key, name) in own)
+                    seen = log.polled_at[offset] = self._precedence.message(key, name)
+                polled.append(seen.number)
+        self._counts["sends"] += len(sending)
+        if polled or invoke.f == "poll":
+            self._counts["polls"] += 1
+            self._counts["messages_polled"] += len(polled)
+            self._precedence.polled(invoke, polled)
+        self._check_order(by, found)
 
     def _record_uncommitted_polls(self, invoke: Op, op: Op) -> None:
         """Record the messages polled by an operation that failed or has an unknown outcome."""
-        found = uncommitted_polls(op)
-        for message in found:
-            self._record_offset(self._log(message.key), message, identity(message.value), Witness(invoke, op))
+        by, found = Witness(invoke, op), uncommitted_polls(op)
+        for message in (Message(POLL, batch.key, *row) for batch in found for row in batch.rows):
+            self._record_offset(self._log(message.key), message, identity(message.value), by)
         if found:
             before = dict(self._last.get(op.process, {}))
-            self._check_order(invoke, op, found)
+            self._check_order(by, found)
             self._last[op.process] = before
 
     def _record_offset(self, log: Log, message: Message, name: Hashable, by: Witness) -> None:
@@ -363,8 +373,16 @@ class Kafka(Running):
                 self._report("duplicate", [first, by], text)
             places[message.offset] = by
 
-    def _poll(self, log: Log, message: Message, name: Hashable, by: Witness) -> None:
+    def _poll(self, log: Log, message: Message, name: Hashable, by: Witness, *, is_own: bool) -> None:
         assert message.offset is not None
+        self._record_offset(log, message, name, by)
+        if is_own and log.only_send(name):
+            self._report(
+                "precommitted-read",
+                [by],
+                f"{_describe_operation(by)} polled {_describe_message(message)}, an uncommitted "
+                "message from the same transaction",
+            )
         if log.polled_to is None or message.offset > log.polled_to[0]:
             log.polled_to = message.offset, by
         if name in log.polls:
@@ -379,7 +397,7 @@ class Kafka(Running):
             self._report_unwritten(message, by)
         elif send.type == "fail":
             self._report_aborted_read(log, send, by)
-        elif log.only_send(name):
+        elif self._indeterminate and log.only_send(name):
             self._confirm_sends(send.invoke)
 
     def _check_initial(self, log: Log) -> None:
@@ -407,35 +425,40 @@ class Kafka(Running):
         )
         self._report("G1a", [seen, Witness(send.invoke, done)], text)
 
-    def _check_order(self, invoke: Op, op: Op, found: Sequence[Message]) -> None:
+    def _check_order(self, by: Witness, found: Sequence[Batch]) -> None:
         """Compare each send or poll with the process's previous one of its kind and key, in any operation."""
-        last = self._last.setdefault(op.process, {})
-        own: set[tuple[str, str]] = set()
-        by = Witness(invoke, op)
-        self._counts["polls_subscribed"] += op.process in self._subscribed and invoke.f != "send"
-        for message in found:
-            name = message.kind, message.key
+        process = by.done.process
+        last = self._last.setdefault(process, {})
+        if process in self._subscribed and by.invoke.f != "send":
+            self._counts["polls_subscribed"] += 1
+        for batch in found:
+            kind, key = name = batch.kind, batch.key
             before = last.get(name)
-            step = last[name] = Step(message, by)
-            inside = name in own
-            own.add(name)
-            if before is None or (not inside and message.kind == POLL and op.process in self._subscribed):
-                continue
-            pair = Pair("int-" if inside else "", before, step)
-            first, then = before.message.offset, message.offset
-            if first is not None and then is not None and then <= first:
-                self._report_nonmonotonic(pair, first, then, self._report)
-            elif first is None or then is None or (then > first + 1 and (inside or message.kind == POLL)):
-                self._pairs.append(pair)
+            for offset, value in batch.rows:
+                step = Step(kind, key, offset, value, by)
+                if before is not None and (before.offset is None or offset != before.offset + 1):
+                    self._check_gap(before, step)
+                before = step
+            last[name] = step
+
+    def _check_gap(self, before: Step, step: Step) -> None:
+        """Check two consecutive messages of a process whose offsets are not known to be consecutive."""
+        inside, first, then = before.by is step.by, before.offset, step.offset
+        if not inside and step.kind == POLL and step.by.done.process in self._subscribed:
+            return
+        if first is not None and then is not None and then <= first:
+            self._report_nonmonotonic(Pair("int-" if inside else "", before, step), first, then, self._report)
+        elif first is None or then is None or inside or step.kind == POLL:
+            self._pairs.append(Pair("int-" if inside else "", before, step))
 
     # --- checking -------------------------------------------------------------------------------------------
 
     def _report_nonmonotonic(self, pair: Pair, first: int, then: int, tell: Callable[..., None]) -> None:
-        kind = pair.then.message.kind
+        kind = pair.then.kind
         text = (
             f"{_describe_operation(pair.then.by)} {VERBS[kind]} "
-            f"{_describe_message(pair.then.message)} at offset {then}, "
-            f"after {_describe_message(pair.first.message)} at offset {first}"
+            f"{_describe_message(pair.then)} at offset {then}, "
+            f"after {_describe_message(pair.first)} at offset {first}"
             + (" in the same operation" if pair.prefix else f" by {_describe_operation(pair.first.by)}")
         )
         tell(f"{pair.prefix}nonmonotonic-{kind}", [pair.first.by, pair.then.by], text)
@@ -444,10 +467,10 @@ class Kafka(Running):
         """Report the anomalies that show only once all polls are known. Return the number of cycles of each kind."""
         ordered = {key: sorted(log.at) for key, log in self._logs.items()}
         for pair in self._pairs:
-            key = pair.then.message.key
+            key = pair.then.key
             log = self._logs[key]
-            first, then = (_offset(log, step.message) for step in (pair.first, pair.then))
-            kind = pair.then.message.kind
+            first, then = (_offset(log, step) for step in (pair.first, pair.then))
+            kind = pair.then.kind
             if first is None or then is None:
                 continue
             if then <= first:
@@ -457,7 +480,7 @@ class Kafka(Running):
             if skipped:
                 values = [_value(_value_at(log, offset)) for offset in skipped]
                 text = (
-                    f"{_describe_operation(pair.then.by)} {VERBS[kind]} {_describe_message(pair.then.message)} "
+                    f"{_describe_operation(pair.then.by)} {VERBS[kind]} {_describe_message(pair.then)} "
                     f"at offset {then} directly after offset {first}"
                     + ("" if pair.prefix else f" (its position at {moment(pair.first.by.done)})")
                     + f", skipping {english.count(len(skipped), 'message')}: {english.listing(values)}"
@@ -646,18 +669,6 @@ def _value(value: Any) -> str:
 
 def _describe_message(message: Message) -> str:
     return f"message {_value(message.value)} of key {message.key}"
-
-
-def _check_answer(invoke: Op, op: Op, found: Sequence[Message]) -> None:
-    """Raise MalformedHistoryError if the sends in the completion (``found``) differ from those in the invocation."""
-    requested, answered = (
-        [(m.key, identity(m.value)) for m in some if m.kind == SEND] for some in (messages(invoke), found)
-    )
-    if requested != answered:
-        raise MalformedHistoryError(
-            f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
-            f"{op.value!r}, expected {invoke.value!r}"
-        )
 
 
 def _describe_operation(by: Witness) -> str:

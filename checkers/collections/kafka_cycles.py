@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 import numpy as np
 
-from checkers.collections.kafka_log import Log, Witness
+from checkers.collections.kafka_log import Log, Polled, Witness
 from checkers.columns import FAIL, INFO, OK, Int8, Int64
 from checkers.formatting import moment, who
 from checkers.history import Op
@@ -25,7 +25,7 @@ CYCLES = tuple(kind + variant for variant in VARIANTS for kind in ("G0", "G1c"))
 OUTCOMES = {"ok": OK, "fail": FAIL, "info": INFO}
 
 
-class TrackedOperation(msgspec.Struct, eq=False):
+class TrackedOperation(msgspec.Struct, eq=False, gc=False):
     """An operation with its start and end positions in the history. ``end`` is -1 until it completes."""
 
     invoke: Op
@@ -50,19 +50,13 @@ class Edges(NamedTuple):
     """Edges of the graph, each from operation ``src`` to operation ``dst``.
 
     ``cls`` says why the first precedes the second. WR: the second polled a message that the first had sent. WW: the
-    second sent the next message of a log. ``keys`` has the key of that message.
+    second sent the next message of a log. ``log`` is the index of that message's log.
     """
 
-    src: list[int]
-    dst: list[int]
-    cls: list[int]
-    keys: list[str]
-
-    def add(self, source: int, target: int, cls: int, key: str) -> None:
-        self.src.append(source)
-        self.dst.append(target)
-        self.cls.append(cls)
-        self.keys.append(key)
+    src: Int64
+    dst: Int64
+    cls: Int64
+    log: Int64
 
 
 class Cycle(NamedTuple):
@@ -82,7 +76,11 @@ class Precedence:
         self._ww = ww
         self._operations: list[TrackedOperation] = []
         self._number: dict[int, int] = {}
-        self._polls: list[tuple[int, str, Hashable]] = []
+        self._messages: list[Polled] = []
+        self._pollers: list[int] = []
+        self._poll_sizes: list[int] = []
+        self._polled: list[int] = []
+        """the numbers of the messages that each of ``_pollers`` got, ``_poll_sizes`` at a time"""
 
     def began(self, op: Op, position: int) -> None:
         self._number[op.index] = len(self._operations)
@@ -92,23 +90,31 @@ class Precedence:
         operation = self._operations[self._number[invoke.index]]
         operation.done, operation.end = op, position
 
-    def polled(self, invoke: Op, key: str, name: Hashable) -> None:
-        self._polls.append((self._number[invoke.index], key, name))
+    def message(self, key: str, name: Hashable) -> Polled:
+        """Number a message for ``polled``."""
+        self._messages.append(message := Polled(key, name, len(self._messages)))
+        return message
+
+    def polled(self, invoke: Op, numbers: list[int]) -> None:
+        """Add the messages that a completed operation has polled."""
+        self._pollers.append(self._number[invoke.index])
+        self._poll_sizes.append(len(numbers))
+        self._polled += numbers
 
     def cycles(self, logs: Mapping[str, Log]) -> tuple[list[Cycle], dict[str, int]]:
         """Return the shortest cycles of each kind, and how many of each kind were found."""
-        edges = self._edges(logs)
-        if not edges.src:
+        spans = self._spans()
+        edges = Edges(*np.hstack((self._polls_of_sends(logs, spans), self._consecutive_sends(logs))))
+        if not len(edges.src):
             return [], {}
-        src, dst = np.array(edges.src, np.int32), np.array(edges.dst, np.int32)
-        graph = build(
-            self._spans(), src, dst, np.array(edges.cls, np.int8), len(self._operations), process=True
-        )
+        src, dst = edges.src.astype(np.int32), edges.dst.astype(np.int32)
+        graph = build(spans, src, dst, edges.cls.astype(np.int8), len(self._operations), process=True)
         found = search(graph, frozenset(CYCLES))
         keys: dict[tuple[int, int, int], str] = {}
         if found.cycles:
-            for source, target, cls, key in zip(*edges, strict=True):
-                keys.setdefault((source, target, cls), key)
+            names = list(logs)
+            for source, target, cls, log in zip(*(column.tolist() for column in edges), strict=True):
+                keys.setdefault((source, target, cls), names[log])
         cycles: list[Cycle] = []
         for cycle in found.cycles:
             by = [self._witness(edge[0]) for edge in cycle.edges]
@@ -134,16 +140,23 @@ class Precedence:
         done = self._operations[number].done
         return f"{who(done)} at {moment(done)}" + (f" (op {done.index})" if done.time else "")
 
-    def _edges(self, logs: Mapping[str, Log]) -> Edges:
-        edges = Edges([], [], [], [])
-        for number, key, name in self._polls:
-            send = logs[key].only_send(name)
-            source = -1 if send is None or send.type == "fail" else self._number[send.invoke.index]
-            # no edge if the poll ended before the send began: this is reported as unwritten-message
-            if source in (-1, number) or 0 <= self._operations[number].end < self._operations[source].begin:
-                continue
-            edges.add(source, number, WR, key)
-        for log in logs.values() if self._ww else ():
+    def _polls_of_sends(self, logs: Mapping[str, Log], spans: Spans) -> Edges:
+        places = {key: place for place, key in enumerate(logs)}
+        sends = (logs[message.key].only_send(message.name) for message in self._messages)
+        senders = [
+            -1 if send is None or send.type == "fail" else self._number[send.invoke.index] for send in sends
+        ]
+        polled = np.array(self._polled, np.int64)
+        src = np.array(senders, np.int64)[polled]
+        dst = np.repeat(np.array(self._pollers, np.int64), np.array(self._poll_sizes, np.int64))
+        log = np.array([places[message.key] for message in self._messages], np.int64)[polled]
+        # no edge if the poll ended before the send began: this is reported as unwritten-message
+        kept = (src != -1) & (src != dst) & (spans.end[dst] >= spans.begin[src])
+        return Edges(src[kept], dst[kept], np.full(np.count_nonzero(kept), WR), log[kept])
+
+    def _consecutive_sends(self, logs: Mapping[str, Log]) -> Edges:
+        edges = []
+        for place, log in enumerate(logs.values()) if self._ww else ():
             before = -1
             for offset in sorted(log.at):
                 sends = (log.only_send(name) for name in log.at[offset])
@@ -154,8 +167,8 @@ class Precedence:
                     continue
                 source, before = before, sent_by[0]
                 if source not in (-1, before):
-                    edges.add(source, before, WW, log.key)
-        return edges
+                    edges.append((source, before, WW, place))
+        return Edges(*np.array(edges, np.int64).reshape(-1, 4).T)
 
     def _explain_edge(self, source: int, target: int, cls: int, key: str) -> str:
         one, two = self._describe(source), self._describe(target)

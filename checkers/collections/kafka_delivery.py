@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checkers.collections.kafka_log import POLL, Log, Message, Send, Witness
+from checkers.collections.kafka_log import POLL, Batch, Log, Send, Witness
 from checkers.faults import FINAL
 from checkers.history import Op
 
@@ -63,19 +63,22 @@ class Delivery:
             if op.type == "ok" and isinstance(invoke.value, list | tuple):
                 self._assigned[op.process] = {str(key) for key in invoke.value}
 
-    def succeeded(self, by: Witness, found: Sequence[Message]) -> None:
+    def succeeded(self, by: Witness, found: Sequence[Batch]) -> None:
         """Add the messages of a successful send, poll or transaction."""
         process = by.done.process
-        polled = [message for message in found if message.kind == POLL]
+        polled = [batch for batch in found if batch.kind == POLL]
         if len(polled) < len(found):
             self._at_end.clear()
         elif found:
             self._at_end.pop(process, None)
         else:
             self._at_end[process] = by
-        for message in polled:
-            positions = self._positions.setdefault(process, {})
-            positions[message.key] = max(positions.get(message.key, -1), message.offset or 0)
+        positions = self._positions.setdefault(process, {})
+        for batch in polled:
+            position = positions.get(batch.key, -1)
+            for offset, _ in batch.rows:
+                position = offset if offset > position else position  # noqa: FURB136 (a call is slower)
+            positions[batch.key] = position
 
     def undelivered(self, log: Log) -> Undelivered | None:
         """Return the messages of the consumer that lacks the most, or None if no consumer at the end lacks any."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Hashable
-from typing import Any, NamedTuple
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Any
 
 import msgspec
 
@@ -12,9 +12,10 @@ from checkers.formatting import identity
 from checkers.history import MalformedHistoryError, Op
 
 SEND, POLL = "send", "poll"
+SEQUENCES = (list, tuple)
 
 
-class Message(NamedTuple):
+class Message(msgspec.Struct, gc=False):
     """A message that an op sent or polled. ``offset`` is None if the send returned no offset."""
 
     kind: str
@@ -23,20 +24,28 @@ class Message(NamedTuple):
     value: Any
 
 
-def messages(op: Op) -> list[Message]:
+class Batch(msgspec.Struct, gc=False):
+    """What one send added to a log, or one poll got from it: at least one [offset, value]."""
+
+    kind: str
+    key: str
+    rows: Sequence[Any]
+
+
+def batches(op: Op) -> list[Batch]:
     """Return the messages of a send, a poll or a txn, in order.
 
     Keys are compared as strings, because JSON object keys are always strings. An invocation has ``["send", key,
     value]`` and ``["poll"]`` or ``["poll", [key, ...]]``; an ok completion ``["send", key, [offset, value]]`` and
     ``["poll", {key: [[offset, value], ...]}]``. Raises MalformedHistoryError.
     """
-    found: list[Message] = []
-    for micro in op.value if isinstance(op.value, list | tuple) else (op.value,):
-        kind = micro[0] if isinstance(micro, list | tuple) and micro else None
+    found: list[Batch] = []
+    for micro in op.value if isinstance(op.value, SEQUENCES) else (op.value,):
+        kind = micro[0] if isinstance(micro, SEQUENCES) and micro else None
         if kind == SEND and len(micro) == 3:
-            found.append(_sent(op, micro))
+            found.append(Batch(SEND, str(micro[1]), (_sent(op, micro[2]),)))
         elif kind == POLL and len(micro) <= 2:
-            found += _polled(op, micro[1] if len(micro) == 2 else None)
+            found += _polled(op, micro[1]) if len(micro) == 2 else ()
         else:
             raise MalformedHistoryError(
                 f'op {op.index}: expected a list of ["send", key, value] and ["poll"], got {op.value!r}'
@@ -44,21 +53,24 @@ def messages(op: Op) -> list[Message]:
     return found
 
 
-def _sent(op: Op, micro: Any) -> Message:
-    key, value = str(micro[1]), micro[2]
-    if op.type == "ok" and isinstance(value, list | tuple) and len(value) == 2:
-        offset = value[0]
-        if offset is not None and type(offset) is not int:
-            raise MalformedHistoryError(f"op {op.index}: an offset must be an integer, got {offset!r}")
-        return Message(SEND, key, offset, value[1])
-    return Message(SEND, key, None, value)
+def _sent(op: Op, value: Any) -> Sequence[Any]:
+    if op.type == "ok" and isinstance(value, SEQUENCES) and len(value) == 2:
+        if value[0] is not None and type(value[0]) is not int:
+            raise MalformedHistoryError(f"op {op.index}: an offset must be an integer, got {value[0]!r}")
+        return value
+    return None, value
+
+
+def sends_among(found: Sequence[Batch]) -> list[tuple[str, Hashable]]:
+    """Return the key and the ``identity`` of each message that was sent."""
+    return [(batch.key, identity(batch.rows[0][1])) for batch in found if batch.kind == SEND]
 
 
 def indeterminate_sends(invoke: Op, op: Op) -> list[Message]:
     """Return the messages that an operation with an unknown outcome sent, if its completion gives their offsets."""
-    asked, micros = messages(invoke), op.value if isinstance(op.value, list | tuple) else ()
+    micros = op.value if isinstance(op.value, list | tuple) else ()
     answers = [m for m in micros if isinstance(m, list | tuple) and len(m) == 3 and m[0] == SEND]
-    sends = [m for m in asked if m.kind == SEND]
+    sends = [Message(SEND, one.key, *one.rows[0]) for one in batches(invoke) if one.kind == SEND]
     if len(answers) != len(sends):
         return []
     return [
@@ -72,40 +84,46 @@ def indeterminate_sends(invoke: Op, op: Op) -> list[Message]:
     ]
 
 
-def _polled(op: Op, got: Any) -> list[Message]:
-    if got is None or (op.type != "ok" and isinstance(got, list | tuple)):
+def _polled(op: Op, got: Any) -> list[Batch]:
+    if got is None or (op.type != "ok" and isinstance(got, SEQUENCES)):
         return []
     try:
-        found = [
-            Message(POLL, str(key), offset, value) for key, rows in got.items() for offset, value in rows
-        ]
+        odd = [offset for rows in got.values() for offset, _ in rows if type(offset) is not int]
     except (AttributeError, TypeError, ValueError) as e:
         raise MalformedHistoryError(
             f"op {op.index}: a poll must return a map from keys to [[offset, value], ...], got {got!r}"
         ) from e
-    for message in found:
-        if type(message.offset) is not int:
-            raise MalformedHistoryError(
-                f"op {op.index}: an offset must be an integer, got {message.offset!r}"
-            )
-    return found
+    if odd:
+        raise MalformedHistoryError(f"op {op.index}: an offset must be an integer, got {odd[0]!r}")
+    return [Batch(POLL, str(key), rows) for key, rows in got.items() if rows]
 
 
-def uncommitted_polls(op: Op) -> list[Message]:
+def uncommitted_polls(op: Op) -> list[Batch]:
     """Return the polled messages listed in a ``fail`` or ``info`` completion, if any."""
     micros = op.value if isinstance(op.value, list | tuple) else ()
     polls = [m for m in micros if isinstance(m, list | tuple) and len(m) == 2 and m[0] == POLL]
-    return [message for m in polls if isinstance(m[1], dict) for message in _polled(op, m[1])]
+    return [batch for m in polls if isinstance(m[1], dict) for batch in _polled(op, m[1])]
 
 
-class Witness(NamedTuple):
+class Witness(msgspec.Struct, gc=False):
     """An operation that sent or polled a message."""
 
     invoke: Op
     done: Op
 
+    def __iter__(self) -> Iterator[Op]:
+        return iter((self.invoke, self.done))
 
-class Send(msgspec.Struct, eq=False):
+
+class Polled(msgspec.Struct, gc=False):
+    """A message that a successful poll returned. ``number`` counts these over all logs."""
+
+    key: str
+    name: Hashable
+    number: int
+
+
+class Send(msgspec.Struct, eq=False, gc=False):
     """The operation that sent a value. ``type`` is its outcome: ``ok``, ``fail``, or ``info`` while unknown."""
 
     value: Any
@@ -125,6 +143,8 @@ class Log(msgspec.Struct, eq=False):
     sends: dict[Hashable, Send] = {}
     polls: dict[Hashable, Witness] = {}
     """value -> the poll that returned it first"""
+    polled_at: dict[int, Polled] = {}
+    """offset -> the message that the last poll of it returned"""
     polled_to: tuple[int, Witness] | None = None
     """the greatest offset polled, and the first poll that returned it"""
     repeats: dict[Hashable, int] = {}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from checkers.collections.kafka import Kafka
-from checkers.collections.kafka_log import messages
+from checkers.collections.kafka_log import Message, batches
 from checkers.history import MalformedHistoryError, Op
 from checkers.operations import operations
 from checkers.record import Record
@@ -28,6 +28,10 @@ PLAIN = (
     "int-nonmonotonic-send",
     "nonmonotonic-send",
 )
+
+
+def messages(op: Op) -> list[Message]:
+    return [Message(batch.kind, batch.key, *row) for batch in batches(op) for row in batch.rows]
 
 
 def again(ops: list[Op]) -> Counter[str]:
