@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from functools import lru_cache
 
 SYNONYMS = (
     ("read", "get", "r", "load"),
@@ -44,7 +45,12 @@ _GROUPS = {name: group for group in SYNONYMS for name in group}
 
 def spelled(name: object) -> str:
     """Return a name in lower case, without dashes, underscores or spaces."""
-    return re.sub(r"[\W_]", "", str(name)).lower()
+    return _spelled(str(name))
+
+
+@lru_cache(maxsize=1 << 14)
+def _spelled(name: str) -> str:
+    return re.sub(r"[\W_]", "", name).lower()
 
 
 def usual(name: str) -> str:

@@ -12,7 +12,17 @@ from pathlib import Path
 from typing import Any
 
 from checkers.columns import INVOKE, LIST, NEMESIS, NIL, TYPES, History
-from checkers.formats._vocabulary import FIELDS, FLAGS, NOTES, OUTCOMES, ROLES, role_of, sense_of, time_of
+from checkers.formats._vocabulary import (
+    FIELDS,
+    FIELDS_MAX,
+    FLAGS,
+    NOTES,
+    OUTCOMES,
+    ROLES,
+    role_of,
+    sense_of,
+    time_of,
+)
 from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError
 from checkers.synonyms import is_function, spelled
@@ -83,7 +93,7 @@ class Fields:
         """the model and the initial state, if a map around the ops names them"""
         self.final: list[Record] = []
         """the ops that are marked as final"""
-        self.skipped: list[str] = []
+        self.skipped: dict[str, None] = {}
         """the fields that the fast parser may skip"""
         self.markers = 0
         """the number of comments, and of records that are not ops"""
@@ -97,6 +107,8 @@ class Fields:
         """the roles that no field has, but that ``_records`` filled in"""
         self.stand_ins: set[str] = set()
         """the processes that ``_records`` made up for operations without one, in a file where others have one"""
+        self.is_table = False
+        """whether the file is CSV, which a spreadsheet may have saved"""
         self.is_split = False
         """whether the ops are in several lists, so that only times can order them"""
 
@@ -201,13 +213,18 @@ class Fields:
                 found["value"] = {"seek-to-beginning": found.get("value")}
         if FINAL not in self.named and others.pop(FINAL, None) in (True, "true"):
             self.final.append(dict(found))
+        record = {**others, **found}
         for name in others:
             sample = self.passed.setdefault(name, [])
             is_full = len(sample) >= SAMPLE_MAX and not self.may_be_outcome(name)
             if not is_full and found.get("process") != NEMESIS_NAME:
-                sample.append({**others, **found})
-            if (is_full or name in self.named) and name not in self.skipped:
-                self.skipped.append(name)
+                sample.append(record)
+            if is_full or name in self.named:
+                self.skipped[name] = None
+        if len(self.passed) > FIELDS_MAX:
+            raise NotAnOpError(
+                f"the ops have more than {FIELDS_MAX:,} fields; remove those that no checker reads"
+            )
         return found
 
     @property
@@ -260,15 +277,16 @@ class Fields:
 
     def proposed(self) -> dict[str, str | None]:
         """Guess the roles of the unread fields from their names and values."""
-        if self.is_translated or not self.unread:
+        unread = dict.fromkeys(self.unread)
+        if self.is_translated or not unread:
             return {}
+        records = {id(record): record for name in unread for record in self.passed[name]}
         sample = [
             {name: item for name, item in record.items() if name in FIELDS or name not in self.named}
-            for unread in self.unread
-            for record in self.passed[unread]
+            for record in records.values()
         ]
         roles = _layout.guessed(_layout.flattened(sample, {}), {})
-        found = {name: role for name, role in roles.items() if name.split(".")[0] in self.unread}
+        found = {name: role for name, role in roles.items() if name.split(".")[0] in unread}
         if "process" in {*self.met, *found.values()}:
             found = {name: role for name, role in found.items() if role != "id"}
         for name, role in found.items():

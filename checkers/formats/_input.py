@@ -50,7 +50,7 @@ class Input:
         kept = self.size - at
         if kept > OP_BYTES_MAX:
             self.fail(at, f"an op is larger than {OP_BYTES_MAX >> 20} MB")
-        grown = len(self.data) if kept < PIECE_BYTES // 2 else 2 * kept + PIECE_BYTES
+        grown = len(self.data) if kept < PIECE_BYTES // 2 else min(8 * kept, OP_BYTES_MAX) + PIECE_BYTES
         if grown > len(self.data):
             data = bytearray(grown)
             data[:kept] = self.data[at : self.size]

@@ -10,6 +10,7 @@ import bz2
 import gzip
 import io
 import lzma
+import os
 import re
 import sys
 import tempfile
@@ -36,6 +37,8 @@ ZIP = b"PK\x03\x04"
 UNSUPPORTED_ARCHIVES = {b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
 COLUMNS = "meta.npy"
 """A member of every columnar history. Those are zip archives that stay as they are; others are unpacked."""
+UNPACKED_BYTES_MAX, UNPACKED_RATIO_MAX = 512 << 20, 100
+"""A compressed file is rejected if it exceeds both. Histories usually shrink to a tenth or a twentieth."""
 STDIN = Path("/dev/stdin")
 HEAD_BYTES = 512
 TAR_AT, TAR = 257, b"ustar"
@@ -66,7 +69,7 @@ def _plain(path: Path, scratch: Path) -> Path:
         if opener := _opener(file, path):
             try:
                 with opener(file) as inner:
-                    found = _copy(inner, scratch, path)
+                    found = _copy(inner, scratch, path, packed=found.stat().st_size)
             except DAMAGED as e:
                 raise MalformedHistoryError(
                     f"{path}: the compressed file is corrupt or truncated: {e}"
@@ -79,10 +82,29 @@ def _plain(path: Path, scratch: Path) -> Path:
     return _copy(io.BytesIO(_as_printed(found.read_bytes())), scratch, path)
 
 
-def _copy(source: IO[bytes], scratch: Path, path: Path) -> Path:
+def _copy(source: IO[bytes], scratch: Path, path: Path, packed: int | None = None) -> Path:
+    """Copy a stream. If it unpacks a file, ``packed`` is that file's size."""
     with tempfile.NamedTemporaryFile(dir=scratch, delete=False) as copy:
-        copy.writelines(_pieces(source, path))
+        for piece in _pieces(source, path):
+            copy.write(piece)
+            if packed is not None:
+                _check_unpacked(path, packed, copy.tell())
     return Path(copy.name)
+
+
+def _check_unpacked(path: Path, packed: int, unpacked: int) -> None:
+    if unpacked > max(UNPACKED_BYTES_MAX, UNPACKED_RATIO_MAX * packed):
+        raise MalformedHistoryError(
+            f"{path}: this file unpacks to more than {UNPACKED_BYTES_MAX >> 20} MB and {UNPACKED_RATIO_MAX} times "
+            "its size; if that is intended, unpack it first"
+        )
+
+
+def check_lines(path: Path) -> None:
+    """Raise MalformedHistoryError if a file has a line that is too long. ``plain`` does that too."""
+    with path.open("rb") as file:
+        for _ in _pieces(file, path):
+            pass
 
 
 def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
@@ -91,12 +113,13 @@ def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
     is_binary = piece.startswith((ZIP, *DECOMPRESSORS))
     is_list = unmarked(piece).lstrip()[:1] in b"[{(;#"
     ends = (b"\n", b"\r", b"}") if is_list else (b"\n", b"\r")
-    length = 0
+    line, length = 1, 0
     while piece:
-        end = next((at for byte in ends if (at := piece.rfind(byte)) >= 0), -1)
-        length = length + len(piece) if end < 0 else len(piece) - end - 1
-        if length > OP_BYTES_MAX and not is_binary:
-            raise MalformedHistoryError(f"{path}:1:1: a line is longer than {OP_BYTES_MAX >> 20} MB")
+        first = min((at for byte in ends if (at := piece.find(byte)) >= 0), default=len(piece))
+        if length + first > OP_BYTES_MAX and not is_binary:
+            raise MalformedHistoryError(f"{path}:{line}:1: a line is longer than {OP_BYTES_MAX >> 20} MB")
+        length = len(piece) - 1 - max(map(piece.rfind, ends)) + (length if first == len(piece) else 0)
+        line += piece.count(b"\n")
         yield piece
         piece = source.read(PIECE_BYTES)
 
@@ -111,12 +134,14 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     if not head.startswith(ZIP):
         return next((opener for magic, opener in DECOMPRESSORS.items() if head.startswith(magic)), None)
     try:
-        members = [name for name in zipfile.ZipFile(file).namelist() if not name.endswith("/")]
+        entries = zipfile.ZipFile(file).infolist()
     except DAMAGED:
         return None  # corrupt zip file: the columnar (npz) reader will report the error
     finally:
         file.seek(0)
+    members = [entry.filename for entry in entries if not entry.is_dir()]
     if COLUMNS in members:
+        _check_unpacked(path, os.fstat(file.fileno()).st_size, sum(entry.file_size for entry in entries))
         return None
     if len(members) != 1:
         raise MalformedHistoryError(f"{path}: this is an archive of {len(members)} files; unpack it first")
@@ -124,10 +149,13 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
 
 
 def _is_from_console(file: io.BufferedReader, path: Path) -> bool:
-    """Return whether a text has colours, timestamps or no line feeds. Raises MalformedHistoryError if not UTF-8."""
+    """Return whether a text has colours, timestamps or no line feeds.
+
+    Raises MalformedHistoryError if it is not UTF-8, or if a line is too long.
+    """
     head = unmarked(file.peek())
     try:
-        escapes = sum("\x1b" in text for text in decoded(iter(lambda: file.read(PIECE_BYTES), b""), path))
+        escapes = sum("\x1b" in text for text in decoded(_pieces(file, path), path))
     except NotTextError as e:
         raise MalformedHistoryError(str(e)) from e
     return bool(escapes or STAMP.match(head) or (b"\r" in head and b"\n" not in head))

@@ -88,6 +88,7 @@ class _Reader:
         self._confirmed: set[str] = set()
         """the updates of which some report their success"""
         self._types: dict[str, str] = {}
+        self._notes: tuple[str, ...] = ()
 
     def history(self, lines: Sequence[tuple[int, Record]]) -> History:
         fields = self._fields
@@ -115,6 +116,7 @@ class _Reader:
         roles = {name: role for name, role in self._roles.items() if name != role or name not in FIELDS}
         guesses = {name: role for name, role in roles.items() if name != role and name not in fields.named}
         history.notes = (f"fields (guessed): {json.dumps(guesses, ensure_ascii=False)}",) if guesses else ()
+        history.notes += self._notes
         history.assumed = {"fields": roles, "types": self._types}
         history.unused = tuple(self._unused.values())
         history.has_processes = "process" in self._names
@@ -335,10 +337,20 @@ class _Reader:
         # Only a time such as 0,250 or 1,5 would show that the comma is a decimal point.
         if grouped and integers == len(texts) - len(grouped) and (integers or "," in grouped[0][1]):
             fail_at(self._path, grouped[0][0], ambiguous(grouped[0][1]))
+        decimals = _times.serial_decimals(times) if self._fields.is_table else 0
+        if decimals > 0:
+            dates = _times.from_serials(times, decimals)
+            unit = (
+                "seconds, not as a spreadsheet's dates" if dates is None else "a spreadsheet's dates, in days"
+            )
+            self._notes = (f"times such as {texts[0][1]} are read as {unit}",)
+            times = dates or times
+        is_cut = decimals == _times.SHOWN_DECIMALS
         counts = Counter(time.number for time in times)
         for (line, text), (number, _) in zip(texts, times, strict=True):
-            if counts[number] > 1 and _ROUNDED.fullmatch(str(number)):
-                what = f"the time {text} repeats and seems to be rounded; export it with all of its digits"
+            if counts[number] > 1 and (is_cut or _ROUNDED.fullmatch(str(number))):
+                kind = "a date that a spreadsheet has rounded" if is_cut else "rounded"
+                what = f"the time {text} repeats and seems to be {kind}; export it with all of its digits"
                 ignored = dict.fromkeys(name for role in roles for name in self._names.get(role, ()))
                 option = flags({"fields": self._fields.named}, {"fields": ignored})
                 what += f", or pass {option} if the lines are in real-time order" if "time" in roles else ""

@@ -36,6 +36,8 @@ from checkers.kernels import text, view
 
 OP_BYTES_MIN = 10
 """length of the shortest possible op in any format"""
+ROWS_MAX = 1 << 18
+"""A piece of more ops is flushed in between. Pieces grow that large only for a single long op."""
 SKIPPED_FIELDS_MAX = 64
 """The maximum number of unknown field names that the fast parser can be told to skip."""
 
@@ -80,7 +82,7 @@ class Rows:
     def piece(self, size: int) -> None:
         """Prepare arrays for as many ops as ``size`` bytes of text can hold."""
         self.flush()
-        capacity, pool_capacity = size // OP_BYTES_MIN + 16, size + 64
+        capacity, pool_capacity = min(size // OP_BYTES_MIN + 16, ROWS_MAX), size + 64
         if capacity <= self._row_capacity and pool_capacity <= self._pool_capacity:
             return
         self._row_capacity = max(capacity, self._row_capacity)

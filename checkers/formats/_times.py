@@ -13,6 +13,11 @@ from checkers.formats._vocabulary import UNITS
 
 SECOND = UNITS["s"]
 SPAN_MAX = 1 << 62
+DAY_MS = 86_400_000
+SERIAL_DAYS = range(35_000, 73_000)
+"""the years 1995 to 2099 in a spreadsheet, which counts days since 1900"""
+SHOWN_DECIMALS, STORED_DECIMALS = 5, 10
+"""how many decimals of such a day a spreadsheet shows by default, and how many it keeps"""
 
 _NUMBER = re.compile(r"(-?\d{1,25}(?:[.,]\d{1,25})?(?:[eE][+-]?\d{1,2})?) ?(ns|us|µs|ms|s)?")
 _DATE = re.compile(
@@ -54,6 +59,23 @@ def unreadable(name: str, value: Any) -> str:
     what = f"expected `{name}` to be a number or an ISO 8601 date, got {value!r:.40}"
     is_separated = isinstance(value, str) and _SEPARATED.fullmatch(value.strip())
     return f"{what}; export the times without thousands separators" if is_separated else what
+
+
+def serial_decimals(times: Sequence[Time]) -> int:
+    """If all times could be a spreadsheet's dates, return the most decimals that one has. Else return 0."""
+    if not all(time.unit is None and int(time.number) in SERIAL_DAYS for time in times):
+        return 0
+    return max((-int(Decimal(time.number).normalize().as_tuple().exponent) for time in times), default=0)
+
+
+def from_serials(times: Sequence[Time], decimals: int) -> list[Time] | None:
+    """Read ``times`` as a spreadsheet's dates, or return None if they look more like the seconds of a clock."""
+    millis = [time.number * DAY_MS for time in times]
+    if decimals >= STORED_DECIMALS and all(abs(one - round(one)) < 0.01 for one in millis):
+        return [Time(round(one), UNITS["ms"]) for one in millis]
+    return (
+        [Time(one, UNITS["ms"]) for one in millis] if decimals in (SHOWN_DECIMALS, STORED_DECIMALS) else None
+    )
 
 
 def nanoseconds(times: Sequence[Time]) -> list[int]:

@@ -9,6 +9,8 @@ from checkers.synonyms import spelled
 
 FIELDS = ("index", "time", "process", "type", "f", "key", "value", "node", "error")
 """the fields of an op, in the order of checkers/kernels/text.py"""
+FIELDS_MAX = 4096
+"""how many columns a table may have, and how many different fields the records of a file"""
 ROLES = (*FIELDS, "call", "return", "output", "expected", "found", "id", "key=value", "key-part", "argument")
 """what the option ``fields`` can say that a field is"""
 
@@ -99,7 +101,7 @@ def role_of(name: str) -> str | None:
     return _ROLES.get(spelled(name))
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=2 * FIELDS_MAX)
 def sense_of(name: str) -> str | None:
     """Return the entry of ``_SENSES`` for a field, or None if its name says nothing."""
     leaf = name.rpartition(".")[2]
@@ -113,7 +115,7 @@ def sense_of(name: str) -> str | None:
     return next(senses, by_role.get(role_of(leaf) or "", "order" if time_of(leaf) else None))
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=2 * FIELDS_MAX)
 def time_of(name: str) -> tuple[str, int | None] | None:
     """If a name suggests a time, return whether it is ``call``, ``return`` or ``time``, and its unit in ns."""
     for role, pattern in _TIME_NAMES.items():

@@ -22,9 +22,9 @@ from typing import Any
 
 from checkers.columns import History
 from checkers.formats import _records
+from checkers.formats._cells import cell_value
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._input import COMMENT
-from checkers.formats.csv_rows import cell_value, limited_lines
 from checkers.history import MalformedHistoryError
 
 NAMES = ("process", "type", "f", "value")
@@ -42,7 +42,7 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
     number = 1
     with path.open(encoding="utf-8-sig") as file:
         try:
-            for line in limited_lines(file):
+            for line in file:
                 if COMMENT.match(line.encode()):
                     fields.markers += 1
                 elif line.strip():

@@ -28,6 +28,7 @@ from checkers.columns import History
 from checkers.formats import elle_json
 from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields
+from checkers.formats._plain import check_lines
 from checkers.formats._rows import Rows
 from checkers.history import MalformedHistoryError, Op, OpType
 
@@ -78,6 +79,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 def _forms(path: Path) -> Iterator[Form]:
     """Yield the objects of a file, one after the other."""
+    check_lines(path)
     for line, form in elle_json.records(path, Fields()):
         if not isinstance(form, dict) or not ({"Input", "Output"} <= form.keys() or "Request" in form):
             fail_at(path, line, f"not an operation from etcd's robustness tests; expected {EXPECTED}")

@@ -33,6 +33,7 @@ class _Exact(Op, forbid_unknown_fields=True):
 _decoder = msgspec.json.Decoder(Op)
 _exact = msgspec.json.Decoder(_Exact)
 
+_BLANK_LINES = re.compile(rb"\s*\n")
 EXPECTED = '{"index": 0, "time": 0, "process": 0, "type": "invoke", "f": "read"}'
 
 PARSED = COMPILED
@@ -82,7 +83,7 @@ def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[i
             except (ValueError, RecursionError) as e:
                 what, offset = _describe_error(line, e)
                 source.fail(parser.at + offset, what)
-            parser.at = end + 1
+            parser.at = _BLANK_LINES.match(source.data, end).end()  # type: ignore[union-attr]  # it always matches
     source.data[size] = behind
     return size
 

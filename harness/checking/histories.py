@@ -48,6 +48,8 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
             yield path, lambda meant: _own(path) if is_known and meant == formats.OURS else reader()(meant)
     except OSError as e:
         raise refused_file(path, e, "the path of a history") from e
+    except MemoryError as e:
+        raise UsageError(f"{path}: there is not enough memory for this history") from e
     except MalformedHistoryError as e:
         raise UsageError(" ".join(str(e).split())) from e
     except ValueError as e:

@@ -358,6 +358,8 @@ def _host_names(spec: RunSpec) -> set[str]:
 def is_as_exported(directory: Path) -> bool:
     """Return whether the Markdown in a directory equals its copy in the archive beside it."""
     with suppress(OSError, EOFError, KeyError, tarfile.TarError), tarfile.open(directory / ARCHIVE) as tar:
-        packed = tar.extractfile(f"{TOP}/{MARKDOWN}")
-        return packed is not None and packed.read() == (directory / MARKDOWN).read_bytes()
+        first = tar.next()  # The members are sorted, so nothing else need be unpacked.
+        packed = tar.extractfile(first) if first and first.name == f"{TOP}/{MARKDOWN}" else None
+        markdown = (directory / MARKDOWN).read_bytes()
+        return packed is not None and packed.read(len(markdown) + 1) == markdown
     return False

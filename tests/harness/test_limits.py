@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
+import zipfile
 from io import StringIO
 from pathlib import Path
 
@@ -79,6 +80,47 @@ def test_a_line_has_a_limit_and_a_list_of_ops_on_one_line_has_none(
     ops = [{"process": 0, "type": kind, "f": "read", "key": "k" * 9999} for kind in ("invoke", "ok")] * 150
     Path("h.gz").write_bytes(gzip.compress(json.dumps(ops).encode()))
     assert call("check", "h.gz").code == 0
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        '{"index": 0, "time": 0, "process": 0, "type": "invoke", "f": "write", "value": "%s"}\n',
+        '{"client": 0, "op": "write", "start": 1, "end": 2, "value": "%s"}\n',
+        '{:process 0 :type :invoke :f :write :value "%s"}\n',
+        "process,type,f,value\n0,invoke,write,%s\n",
+        'INFO  jepsen.util - 0 :invoke :write "%s"\n',
+        "1 Call Write 3\n2 Call Write %s\n",
+    ],
+)
+def test_the_limit_of_a_line_holds_in_every_format(form, call, monkeypatch):
+    monkeypatch.setattr(_plain, "OP_BYTES_MAX", 1 << 12)
+    monkeypatch.setattr(_plain, "PIECE_BYTES", 1 << 10)
+    Path("h").write_text(form % ("a" * 4000))
+    assert call("check", "h").code == 2
+    Path("h").write_text(form % ("a" * 4100))
+    refused(call("check", "h"), f"h:{form.count('\n')}:1", "line")
+
+
+@pytest.mark.parametrize("name", ["h.csv", "h.jsonl"])
+def test_the_number_of_fields_has_a_limit(name, call):
+    op = {"process": 0, "type": "invoke", "f": "read"} | {f"metric_{n}": n for n in range(5000)}
+    table = f"{','.join(op)}\n{','.join(map(str, op.values()))}\n"
+    Path(name).write_text(table if name == "h.csv" else json.dumps(op))
+    refused(call("check", name), name, "4,096")
+
+
+@pytest.mark.parametrize("member", ["history.jsonl", "meta.npy"])
+def test_the_unpacked_size_has_a_limit(member, call, monkeypatch):
+    monkeypatch.setattr(_plain, "UNPACKED_BYTES_MAX", 1 << 20)
+    with zipfile.ZipFile("h.zip", "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr(member, b"\n" * (2 << 20))
+    refused(call("check", "h.zip"), "h.zip", "unpacks", "1 MB")
+
+
+def test_a_file_that_was_compressed_again_is_named_as_such(call):
+    Path("h.gz").write_bytes(gzip.compress(gzip.compress(gzip.compress(b"{}"))))
+    refused(call("check", "h.gz"), "h.gz", "archive within")
 
 
 @pytest.mark.parametrize("colour", ["", "1"])
