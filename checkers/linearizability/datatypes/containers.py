@@ -25,17 +25,13 @@ from checkers.columns import INT, NIL, Int64
 from checkers.kernels import lifo, smallest, view
 from checkers.linearizability.budget import Budget
 from checkers.linearizability.datatypes.elements import groups
+from checkers.linearizability.datatypes.leftovers import Returned, priority_deadlines, stack_deadlines
 from checkers.linearizability.datatypes.timeline import Timeline, reject
 from checkers.linearizability.engines import DECLINED, INVALID, VALID, Decisions, Engine, undecided
 from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.models import Model, ModelError, thaw
 
 Flags = NDArray[np.bool_]
-
-DEALT_MAX = 3000
-"""If more elements than this were returned by no take, the deadlines by which they must be gone (``_deadlines``)
-ignore the takes of other elements, because comparing all pairs would take too long.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +44,8 @@ class Elements:
 
     timeline: Timeline
     key: Int64
-    code: Int64
+    rank: Int64
+    """the sort key of each element of a priority queue; other containers ignore it"""
     put_begin: Int64
     put_end: Int64
     take_begin: Int64
@@ -65,7 +62,7 @@ class Elements:
         return replace(
             self,
             key=self.key[chosen],
-            code=self.code[chosen],
+            rank=self.rank[chosen],
             put_begin=self.put_begin[chosen],
             put_end=self.put_end[chosen],
             take_begin=self.take_begin[chosen],
@@ -174,8 +171,8 @@ def lifo_violations(elements: Elements) -> Int64:
     return ordered[found[:count]]
 
 
-def _smallest(rank: Int64, elements: Elements) -> Int64:
-    """Return the completion times of a priority queue's illegal dequeues. ``rank`` maps element ids to sort keys.
+def _smallest(elements: Elements) -> Int64:
+    """Return the completion times of a priority queue's illegal dequeues.
 
     An element is certainly present from the end of its enqueue to the start of its dequeue. A dequeue must include an
     instant at which no smaller element is certainly present (Lee and Mathur, arXiv 2410.04581).
@@ -189,7 +186,7 @@ def _smallest(rank: Int64, elements: Elements) -> Int64:
     points = np.concatenate((elements.put_end, elements.take_begin))
     free_from = np.maximum(elements.put_begin, elements.take_begin)
     points.sort()
-    order = np.lexsort((rank[elements.code], elements.key))
+    order = np.lexsort((elements.rank, elements.key))
 
     def gap(at: Int64) -> Int64:
         place: Int64 = np.searchsorted(points, at, side="right")
@@ -256,10 +253,11 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
     put_numbers, take_of = put_numbers[kept], take_of[kept]
     key = timeline.key[put_numbers]
     origin = key * timeline.span
+    codes = arguments.invoked[put_numbers]
     elements = Elements(
         timeline,
         key,
-        arguments.invoked[put_numbers],
+        _ranks(objects)[codes] if kind == "priority-queue" else codes,
         timeline.begin[put_numbers],
         timeline.end[put_numbers],
         np.where(take_of >= 0, timeline.begin[take_of], origin + timeline.late),
@@ -334,7 +332,7 @@ def _ranks(objects: Objects) -> Int64:
 
 def _decide(kind: str, objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     decisions, elements, left, crashed = _match_elements(objects, kind)
-    violations = _VIOLATIONS.get(kind) or partial(_smallest, _ranks(objects))
+    violations = _VIOLATIONS[kind]
     some = elements if left.all() else elements.of(left)
     reject(decisions, elements.timeline, violations(some))
     if len(crashed):
@@ -367,6 +365,7 @@ _VIOLATIONS: dict[str, Violations] = {
     "queue": _queue,
     "unordered-queue": empty_when_it_was_not,
     "stack": _stack,
+    "priority-queue": _smallest,
 }
 
 
@@ -401,7 +400,7 @@ def _with_crashed_takes(
     if not keys.any():
         return
     some = some.of(keys)
-    dealt = _assign_to_crashed(kind, some, crashed[keys[by_key]], violations)
+    dealt = _assign_to_crashed(kind, some, crashed[keys[by_key]])
     impossible = undecided(len(keys))
     reject(impossible, timeline, violations(dealt))
     with_empties = np.zeros(len(keys), bool)
@@ -416,7 +415,7 @@ def _with_crashed_takes(
             )
 
 
-def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, _violations: Violations) -> Elements:
+def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64) -> Elements:
     """Guess which element each removal with an unknown outcome removed, and return ``elements`` with these guesses.
 
     ``crashed`` holds the invocation times of these removals. The candidates are the elements that no operation
@@ -448,20 +447,20 @@ def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
     deadline = _next_least(elements.empty_begin, elements.empty_end, gone, never)
     if kind == "queue":
         return np.minimum(deadline, _next_least(elements.put_begin, elements.take_end, gone, never))
-    if kind == "unordered-queue" or len(untaken) > DEALT_MAX:
+    if kind == "unordered-queue":
         return deadline
     taken = elements.taken()
-    others = taken & (elements.put_end > -1)
-    begin, end, by, key = (
-        column[others] for column in (elements.take_begin, elements.take_end, elements.put_end, elements.key)
+    returned = Returned(
+        elements.put_begin[taken],
+        elements.put_end[taken],
+        elements.take_begin[taken],
+        elements.take_end[taken],
     )
-    for at, number in enumerate(untaken.tolist()):
-        after = (begin > elements.put_end[number]) & (key == elements.key[number])
-        if kind == "stack":
-            after &= by < elements.put_begin[number]
-        if after.any():
-            deadline[at] = min(deadline[at], int(end[after].min()))
-    return deadline
+    if kind == "stack":
+        return np.minimum(deadline, stack_deadlines(returned, elements.put_begin[untaken], gone))
+    return np.minimum(
+        deadline, priority_deadlines(returned, elements.rank[taken], gone, elements.rank[untaken])
+    )
 
 
 def _next_least(begin: Int64, end: Int64, after: Int64, never: Int64) -> Int64:

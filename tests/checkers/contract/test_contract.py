@@ -29,7 +29,6 @@ SAME_VERDICT = (
     "linearizability.budget.PATIENCE",
     "linearizability.budget.PATIENCE_PER_OPERATION",
     "linearizability.datatypes.appends.SHOWN_MAX",
-    "linearizability.datatypes.containers.DEALT_MAX",
     "linearizability.datatypes.sets.SHOWN_MAX",
     "linearizability.earliest.EFFORT",
     "linearizability.engine_choice.EXPLAINED_KEYS_MAX",
