@@ -59,6 +59,7 @@ class Sets:
     def __init__(self, history: History, final_from: int | None = None) -> None:
         """Assign ids to sets, elements and reads. Raises MalformedHistoryError if a read returned no list."""
         self.history = history
+        self._decoded_reads: dict[int, Operation] = {}
         pairs = pair(history)
         f = history.f[pairs.begin]
         chosen = [
@@ -257,7 +258,11 @@ class Sets:
         return [self._operation(int(table.begin[n]), int(table.end[n])) for n in numbers]
 
     def read(self, number: int) -> Operation:
-        return self._operation(int(self.reads.begin[number]), int(self.reads.end[number]))
+        """Return a read. It is decoded once, because it is long and many anomalies cite it."""
+        if number not in self._decoded_reads:
+            begin, end = int(self.reads.begin[number]), int(self.reads.end[number])
+            self._decoded_reads[number] = self._operation(begin, end)
+        return self._decoded_reads[number]
 
     def _operation(self, begin: int, end: int) -> Operation:
         history = self.history
