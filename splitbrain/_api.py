@@ -32,14 +32,18 @@ with own_packages():
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.calibration.single_run import plan_of
     from harness.campaigns.output.html_report import campaign_report
+    from harness.campaigns.results.recurrence import accepted_line
     from harness.checking.check import checked
     from harness.checking.request import Request
     from harness.checking.verdicts import result_lines
     from harness.diagnosis.case import of_run
     from harness.diagnosis.console import history_headline, run_headline
+    from harness.diagnosis.identity import Identity
     from harness.diagnosis.severity import signatures, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
     from harness.executing.entries.workload_totals import WorkloadTotals, overall
+    from harness.failures.known import Known
+    from harness.failures.systems import system_of
     from harness.inspecting import inspection
     from harness.planning import project as projects
     from harness.planning.fields import HUNT_FIELDS, resolve, resolve_base
@@ -49,7 +53,7 @@ with own_packages():
     from harness.planning.spec import RunSpec
     from harness.planning.working_build import with_build
     from harness.report import run_report
-    from harness.running.replay import in_original_directory, load_spec
+    from harness.running.replay import in_original_directory, load_spec, recorded_failures
     from harness.running.run import execute
     from harness.shrinking.experiments import experiment
     from harness.shrinking.regression import is_regression_run
@@ -111,6 +115,8 @@ class Outcome:
         """the checkers that found nothing to check"""
         self.workloads: dict[str, WorkloadTotals] = {}
         """for a hunt: each workload's ``runs``, ``operations`` and ``ok``, and its ``guarantees``"""
+        self.failures: list[Identity] = []
+        """the failures of an invalid run, each with its ``id``, its ``title``, and whether it ``is_accepted``"""
         self._is_run = is_run
         self._headline, self._report = headline, report
 
@@ -118,8 +124,10 @@ class Outcome:
         return f"<Outcome {' '.join((self.verdict, *self.signs))}>"
 
     def __bool__(self) -> bool:
-        """Return whether the verdict is valid, so that ``assert run(...)`` cannot pass by mistake."""
-        return self.verdict == "valid"
+        """Return whether it is valid or has only accepted failures, so that ``assert run(...)`` is a real test."""
+        return self.verdict == "valid" or (
+            bool(self.failures) and all(one.is_accepted for one in self.failures)
+        )
 
     @property
     def anomalies(self) -> list[Anomaly]:
@@ -145,11 +153,12 @@ class Outcome:
             return "\n".join(line for line, _ in lines)
 
     def assert_valid(self, *, allow_unknown: bool = False) -> None:
-        """Raise AssertionError with the diagnosis unless the verdict is valid."""
+        """Raise AssertionError with the diagnosis unless the verdict is valid, or all failures are accepted."""
         __tracebackhide__ = True
-        if self.verdict == "valid" or (allow_unknown and self.verdict == "unknown"):
+        if self or (allow_unknown and self.verdict == "unknown"):
             return
-        lines = [self.diagnosis, f"report: {self.report}"]
+        named = [f"failure {one.id}: {one.title}" for one in self.failures if not one.is_accepted]
+        lines = [self.diagnosis, *named, f"report: {self.report}"]
         if self.directory is not None and _has_messages(self.directory):
             lines.append(
                 f"messages: splitbrain replay {run_argument(self.directory, is_absolute=True)} --messages"
@@ -206,9 +215,10 @@ def run(
         _note(folder, store)
         with node_data.trimming_afterwards(_store(store), folder):
             outcome = execute(planned, folder, report=False)
-        if outcome.verdict != "valid":
+        result = _of_run(folder, outcome.verdict, outcome.results, [])
+        if not result:
             _note_failure(folder)
-        return _of_run(folder, outcome.verdict, outcome.results, [])
+        return result
 
 
 @brief_errors
@@ -323,10 +333,11 @@ def _of_hunt(result: HuntResult) -> Outcome:
         raise (UsageError if code == USAGE else HarnessError)(f"hunt: {why}")
     verdicts: dict[int, Verdict] = {OK: "valid", INVALID: "invalid"}
     verdict = verdicts.get(code, "unknown")
-    summary = lines(entries, result.tried)
+    accepted = [line] if (line := accepted_line(result.state.known)) else []
+    summary = [*lines(entries, result.tried), *accepted]
     if (test := _test()) is not None:
         caveats = [one.line for one in result.judgement.limitations]
-        test.hunts.append([*verdict_lines(entries, result.tried, together=True), *caveats])
+        test.hunts.append([*verdict_lines(entries, result.tried, together=True), *accepted, *caveats])
     outcome = Outcome(
         verdict, [], None, lambda: summary, lambda: campaign_report(result.directory), result.runs
     )
@@ -490,7 +501,14 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
             experiment(folder)
         return [*first, *run_headline(folder)]
 
-    return Outcome(verdict, results, folder, summary, report)
+    outcome = Outcome(verdict, results, folder, summary, report)
+    if verdict == "invalid":
+        known = Known.load(None)
+        outcome.failures = known.identified(system_of(load_spec(folder)[0]), recorded_failures(folder))
+        accepted = [known.records[one.id] for one in outcome.failures if one.is_accepted]
+        if accepted and (test := _test()) is not None:
+            test.hunts.append([f"accepted: {', '.join(f'{one.id} ({one.because})' for one in accepted)}"])
+    return outcome
 
 
 def _absolute(store: StrPath | None) -> Path | None:

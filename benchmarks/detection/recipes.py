@@ -30,7 +30,7 @@ from harness.hunting.recipes.rare_behaviours import Corpus
 from harness.hunting.recipes.simulated import recipe_chances
 from harness.hunting.scheduling.simulated_scheduler import LONG_SHARE
 from harness.hunting.search_space.space import SearchSpace
-from harness.hunting.simulating.execute_short_runs import BROKEN, LIMITS, batch
+from harness.hunting.simulating.execute_short_runs import LIMITS, batch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -50,7 +50,7 @@ def short_runs(space: SearchSpace, first: int) -> Iterator[tuple[str, bool, floa
     for seed in count(first):
         made = batch(space, range(seed, seed + 1), corpus)
         [recipe] = made.totals.recipes
-        if any(sign == BROKEN for _, sign in made.failed):
+        if any(not failures for _, failures in made.failed):
             print(f"the harness failed in a {recipe} run of {space.base.bug}, seed {seed}", flush=True)
         yield recipe, made.totals.invalid > 0, made.totals.cpu_s
 

@@ -104,8 +104,8 @@ def go_on(space: SearchSpace, totals: ShortRuns, corpus: Corpus, size: int = BAT
     made.totals.cpu_s = time.process_time() - began
     totals.add(made.totals)
     if made.failed:
-        failed, sign = made.failed[0]
-        sys.exit(f"invalid: {sign} {msgspec.json.encode(failed.spec).decode()}")
+        failed, failures = made.failed[0]
+        sys.exit(f"invalid: {[one.sign for one in failures]} {msgspec.json.encode(failed.spec).decode()}")
     return corpus
 
 

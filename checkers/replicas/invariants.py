@@ -6,6 +6,7 @@ with the number of steps that it checked. Further ``invariants`` events carry wa
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -19,6 +20,13 @@ WARNINGS = {
     "design-choice": "a subclass departed from a choice of the built-in protocol's design",
     "unchecked-rule": "a rule of the built-in protocol could not be checked",
 }
+RULE = re.compile(r"((?:[A-Z][a-z]*)+)(?<!Error)(?<!Exception): (?=\S)")
+
+
+def rule_in(why: str) -> str:
+    """Return the rule that a reason begins with, as in ``QuorumKept: ...``. One invariant may check many."""
+    found = RULE.match(why)
+    return "" if found is None or found[1].istitle() or found[1].isupper() else found[1]
 
 
 class Invariants(Stepwise):
@@ -53,6 +61,7 @@ class Invariants(Stepwise):
                 + (f": {why}" if why else ""),
                 node=event.node,
                 invariant=name,
+                **({"cause": rule} if (rule := rule_in(str(why))) else {}),
                 **({"raised": raised} if (raised := event.data.get("raised")) else {}),
             )
 

@@ -91,7 +91,7 @@ def failed(name: str, lead: str, failure: Failure, ops: Sequence[int] = (), **da
         list(ops),
         [],
         text,
-        {"assertion": failure.details, "undated": True, **data},
+        {"assertion": failure.details, "cause": failure.source, "undated": True, **data},
         summary,
     )
 

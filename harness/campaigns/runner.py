@@ -28,15 +28,9 @@ from harness.campaigns.criteria.expected_bugs import expected_failure_results
 from harness.campaigns.criteria.pass_criteria import Judgement, judge
 from harness.campaigns.defining.campaign import Campaign, baselines, digest
 from harness.campaigns.defining.matrix_labels import program_names
+from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.distinct_failures import is_example
-from harness.campaigns.failures.known_failures import (
-    FIRST_RERUN_NUMBER,
-    KNOWN_DIRECTORY,
-    KnownFailure,
-    covers,
-    plan_reruns,
-    recurrences,
-)
+from harness.campaigns.failures.reruns import FIRST_RERUN_NUMBER, covers, is_rerun, plan_reruns
 from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.junit import junit
 from harness.campaigns.output.markdown_summary import summary
@@ -50,7 +44,6 @@ from harness.campaigns.results.journal import (
     read_trend,
     remove_incomplete_line,
 )
-from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.results.tested_code import CodeRecord
 from harness.campaigns.scheduling import doubtful_runs
 from harness.campaigns.scheduling.doubtful_runs import DoubtfulRun
@@ -76,6 +69,8 @@ from harness.executing.jobs import (
 from harness.executing.planned_run import CLUSTERS_MAX, Keep, Planned
 from harness.executing.shared_machine import SharedMachine
 from harness.executing.worker_pool import LocalPool
+from harness.failures.known import Known
+from harness.failures.stored_records import KNOWN_DIRECTORY
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
@@ -119,13 +114,13 @@ class CampaignRunner:
         source: str,
         store: Store,
         progress: Progress,
-        known: Sequence[KnownFailure] = (),
+        failures: CampaignFailures | None = None,
         work: WorkSource | None = None,
     ) -> None:
         """Prepare the run queues.
 
-        ``source`` names the campaign file. ``known`` lists failures from earlier campaigns, which are rerun first.
-        Only a hunt passes ``work``.
+        ``source`` names the campaign file. Without ``failures``, none is known beforehand. Only
+        a hunt passes ``work``.
         """
         self.campaign = campaign
         self.planned = planned
@@ -133,7 +128,7 @@ class CampaignRunner:
         self.store = store
         self.progress = progress
         self.digest = digest(planned)
-        self._known = known
+        self.failures = failures or CampaignFailures(Known())
         self._work = WorkSource() if work is None else work
         self._is_resumable = work is None
         self._program_names = program_names(run.spec.bin for run in planned if run.spec.bin)
@@ -152,7 +147,7 @@ class CampaignRunner:
         self.entries: dict[int, Entry] = {}
         """The finished runs are kept here by their numbers."""
         self.baseline_runs = _plan_baselines(planned) if campaign.baseline else []
-        self._queues = split_into_queues([*plan_reruns(known), *self.baseline_runs, *planned])
+        self._queues = split_into_queues([*plan_reruns(self.failures.reruns), *self.baseline_runs, *planned])
         self._queue_by_number = {run.number: queue for queue in self._queues for run in queue.waiting}
 
         # The rest concerns only runs on real clusters.
@@ -221,8 +216,11 @@ class CampaignRunner:
         remove_incomplete_line(directory / JOURNAL_FILE)
         for queue in self._queues:
             queue.waiting = deque(run for run in queue.waiting if run.number not in self.entries)
+        specs = {run.number: run.spec for run in (*self.baseline_runs, *self.planned)}
         for entry in self.entries.values():
             self._queue_by_number[entry.number].add_result(entry)
+            self.failures.identify(entry, specs[entry.number])
+            self.failures.add(entry, specs[entry.number])
 
     # Executing the runs
 
@@ -510,8 +508,8 @@ class CampaignRunner:
 
     def _was_seen_before(self, entry: Entry) -> bool:
         """Return whether the runs in the journal have shown all the failures of this one."""
-        seen = [failure for earlier in self.entries.values() for failure in earlier.failures]
-        return all(any(failure.matches(other) for other in seen) for failure in entry.failures)
+        seen = {failure for earlier in self.entries.values() for failure in earlier.failures}
+        return seen.issuperset(entry.failures)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
         """Keep a doubtful run out of the journal until it has been repeated alone."""
@@ -531,6 +529,8 @@ class CampaignRunner:
 
     def _accept_result(self, job: Job | Batch, result: Any) -> None:
         """Take the final result of a job. A run goes into the journal, unless the work source rejects it."""
+        if isinstance(result, Entry):
+            self.failures.identify(result, job.spec)
         if isinstance(job, Batch):
             if isinstance(result, JobError):
                 raise HarnessError(f"{job.name}: {result.message}")
@@ -561,6 +561,7 @@ class CampaignRunner:
         if self._is_resumable and _is_kept_on_resume(entry):
             self._tested_code.add(entry.number, job.spec, directory)
         self.entries[entry.number] = entry
+        self.failures.add(entry, job.spec)
         if queue := self._queue_by_number.get(entry.number):
             queue.release()
             queue.add_result(entry)
@@ -590,13 +591,6 @@ class CampaignRunner:
     def _baseline_entries(self) -> list[Entry]:
         return [self.entries[number] for number in sorted(self.entries, reverse=True) if _is_baseline(number)]
 
-    def recurrences(self) -> list[Recurrence]:
-        """Return the status of each known failure (reproduced or not), followed by any new failures."""
-        reruns = [entry for number, entry in self.entries.items() if _is_known_rerun(number)]
-        return recurrences(
-            self._known, reruns, self._main_entries(), self._covers, utc_now(), self._program_names
-        )
-
     def _covers(self, failure: RunSpec) -> bool:
         """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""
         if self._work.covers(failure):
@@ -611,7 +605,7 @@ class CampaignRunner:
         is_finished = stage == "finished"
         runs = self._main_entries()
         baseline = self._baseline_entries()
-        known = self.recurrences()
+        known = self.failures.recurrences(self._covers)
         work_summary = self._work.summary(runs, is_final=is_finished)
         if work_summary is None:
             work_summary = Summary(self.campaign.criteria)
@@ -695,13 +689,9 @@ def _is_baseline(number: int) -> bool:
     return FIRST_RERUN_NUMBER < number < 0
 
 
-def _is_known_rerun(number: int) -> bool:
-    return number <= FIRST_RERUN_NUMBER
-
-
 def _is_kept_on_resume(entry: Entry) -> bool:
     """Return whether a resumed campaign keeps this result. If not, it executes the run again."""
-    return not _is_known_rerun(entry.number) and not entry.has_error
+    return not is_rerun(entry.number) and not entry.has_error
 
 
 def _run_directory(run: Planned, program: str) -> str:
@@ -710,7 +700,7 @@ def _run_directory(run: Planned, program: str) -> str:
     subject = spec.bug or system_name(spec, program)
     faults = spec.disturbances() or ["no-faults"]
     title = "-".join([subject, spec.workload, *faults])
-    if _is_known_rerun(run.number):
+    if is_rerun(run.number):
         position = FIRST_RERUN_NUMBER - run.number + 1
         return f"{KNOWN_DIRECTORY}/{position:02d}-{slug(title)}"
     if _is_baseline(run.number):

@@ -57,7 +57,7 @@ GROUPS = {
         "cluster": "Start and manage a local cluster for manual experiments.",
     },
     "More": {
-        "known": "List or forget known failures. Campaigns retry these failures first.",
+        "known": "List the known failures, accept one, or verify that it is fixed.",
         "prune": "Delete old valid runs from the store. Failures stay.",
         "mutate": "Put small mistakes into a protocol, and list those that a hunt does not notice.",
         "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",

@@ -9,6 +9,7 @@ from pathlib import Path
 from harness.campaigns.failures.shrink_failures import Minimized
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.display import surprising
+from harness.campaigns.results.recurrence import accepted_line
 from harness.cli.run_output import command_for, say_lines
 from harness.cli.shrink import reruns, say_diagnosis, say_doubts, size
 from harness.diagnosis.console import Room, title_of_secondary_failure
@@ -18,12 +19,11 @@ from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrunk_directory
 from harness.storage.run_ids import run_id
-from harness.storage.shrunk import SECOND
+from harness.storage.shrunk import FOLDER
 from splitbrain_io.console import detail, say, say_error
 
 ROOM = Room(lines=9, words=105)
 """Each kind of failure gets this much room, so that a campaign with one failure prints 15 lines and 150 words."""
-RECURRENCE_COLOURS = {"again": "red", "new": "red", "gone": "green"}
 
 
 def say_failure(failure: Minimized) -> None:
@@ -38,6 +38,8 @@ def say_failure(failure: Minimized) -> None:
         heading += f", shrunk to {size(spec)}{reruns(failure.outcome, spec)}"
     elif failure.outcome is not None:
         heading += ", with no smaller run found in time"
+    if failure.status is not None:
+        say_lines([failure.status.line], "bold red")
     say(f"{heading}:")
     detail(f"{run.sign}: {directory / 'report.html'}")
     if is_second:  # A run's diagnosis describes only its worst failure.
@@ -57,21 +59,15 @@ def _run_name(directory: Path) -> str:
 def _is_second_failure(run: Entry, directory: Path) -> bool:
     """Return whether ``run`` stands for a failure other than the worst one of the run in ``directory``."""
     with suppress(UsageError):  # The run's files may have been deleted.
-        return any(shrunk_directory(directory, failure).name == SECOND for failure in run.identities)
+        return shrunk_directory(directory, run.failures[0]).name != FOLDER
     return False
-
-
-def _proved_signatures(state: State) -> set[str]:
-    """Return the signatures of the failures that ``say_failure`` has shown."""
-    return {failure.sign for run in state.runs if run.expect == "valid" for failure in run.failures}
 
 
 def say_unexplained(state: State, directory: Path) -> None:
     """Print one reason for each kind of unexpected result that gets no proof, such as an unknown verdict."""
-    proved = _proved_signatures(state)
     runs_by_cause: dict[tuple[str, str, bool], list[Entry]] = {}
     for run in (*state.runs, *state.baseline):
-        has_proof = run.verdict == "invalid" and run.sign in proved
+        has_proof = run.verdict == "invalid"
         if surprising(run) and not run.refused and not has_proof:
             cause = (run.sign, run.undecided, run.failed)
             runs_by_cause.setdefault(cause, []).append(run)
@@ -83,22 +79,16 @@ def say_unexplained(state: State, directory: Path) -> None:
         say_lines([f"{name} is {first.verdict}{alike}: {first.why}"], "yellow")
 
 
-def say_known(state: State, directory: Path) -> None:
-    """Print which failures of earlier campaigns recurred or disappeared."""
-    proved = _proved_signatures(state)
-    for failure in state.known:
-        line = failure.line
-        if failure.folder:
-            line += f": {_run_name(directory / failure.folder)}"
-        colour = RECURRENCE_COLOURS.get(failure.state)
-        if failure.state == "new" and not failure.name:
-            detail(line, colour)  # A planned run found it, so its proof has been printed.
-        else:
-            say(line, colour)
-        occurred = failure.state in ("again", "new")
-        occurred_only_in_rerun = occurred and failure.sign not in proved
-        if failure.counts and occurred_only_in_rerun:
-            say_diagnosis(directory / failure.folder, ROOM)
+def say_known(state: State) -> None:
+    """Print the failures that get no proof: those that do not count or were not seen, and then the accepted ones."""
+    for status in state.known:
+        has_proof = status.is_failing and status.folder
+        if not has_proof and status.state != "accepted":
+            say_lines(
+                [status.line], "red" if status.is_failing else "green" if status.state == "gone" else None
+            )
+    if accepted := accepted_line(state.known):
+        say_lines([accepted])
 
 
 def say_refused(state: State, source: Path | str) -> None:
@@ -117,9 +107,9 @@ def next_command(state: State, directory: Path, failures: Sequence[Minimized]) -
         return ""
     if failures:
         first = failures[0]
-        if first.smallest is None:
+        if first.smallest is None and first.run.number >= 0:
             return command_for("shrink", first.directory)
-        return command_for("replay", first.smallest)
+        return command_for("replay", first.smallest or first.directory)
     criteria = state.gate.conclusion(state.code).criteria
     violating_runs = [run for criterion in criteria for run in criterion.runs]
     return command_for("replay", directory / violating_runs[0]) if violating_runs else ""

@@ -14,6 +14,7 @@ import typer
 from harness.campaigns.criteria.pass_criteria import NO_PASS
 from harness.campaigns.failures.shrink_failures import Minimized, OnProgress
 from harness.campaigns.output.html_report import campaign_report
+from harness.campaigns.results.recurrence import Recurrence, accepted_line, failing_counts
 from harness.checking.verdicts import STYLES
 from harness.cli.browser import OpenOption, open_in_browser
 from harness.cli.campaign_output import (
@@ -134,8 +135,12 @@ def _command(request: HuntRequest, fields: Fields) -> str:
     return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
-def _outcome(code: int, obstacles: Sequence[Limitation]) -> str:
+def _outcome(code: int, obstacles: Sequence[Limitation], statuses: Sequence[Recurrence]) -> str:
     """Return the hunt's result in words. ``obstacles`` kept it from passing."""
+    if code == INVALID and (counts := failing_counts(statuses)):
+        return f"{OUTCOMES[code]}: {counts}"
+    if code == OK and accepted_line(statuses):
+        return "no new failures"
     if code != UNKNOWN:
         return OUTCOMES[code]
     if not obstacles:
@@ -152,7 +157,7 @@ def _say_result(result: HuntResult) -> None:
     tried = result.tried
     code = result.judgement.code
     limitations = result.judgement.limitations
-    outcome = _outcome(code, having(limitations, *NO_PASS))
+    outcome = _outcome(code, having(limitations, *NO_PASS), result.state.known)
     if is_verbose():
         say_lines(display.lines(runs, tried))
     elif code == INVALID:  # What was left untested says nothing about a failure, but more may be hiding.
@@ -162,7 +167,7 @@ def _say_result(result: HuntResult) -> None:
     else:
         say_lines(brief_lines(one for one in limitations if one.text not in outcome), "yellow")
         say(f"coverage: {display.coverage(tried)}")
-    say_known(result.state, result.directory)
+    say_known(result.state)
     say_unexplained(result.state, result.directory)
     say_refused(result.state, "hunt")
     if result.interrupted and code != UNKNOWN:

@@ -17,7 +17,7 @@ from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say, say_error
 from harness.cli.gate_versions import with_gate_versions
 from harness.cli.run_flags import one_of_envs
-from harness.cli.run_output import say_lines, say_report
+from harness.cli.run_output import say_failures, say_lines, say_report
 from harness.diagnosis import message_flow
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import findings
@@ -41,6 +41,8 @@ from harness.storage.messages_file import REPLY, REQUEST
 from harness.storage.run_ids import run_id
 from harness.storage.store import RUN_FILE, Store, short_path
 from splitbrain_io.progress import say_progress
+lazy from harness.failures.known import Known
+lazy from harness.failures.systems import system_of
 lazy from harness.gating.versions.commit_builds import at_version
 lazy from harness.inspecting.inspection import activities, debug_step, record_steps
 
@@ -149,6 +151,9 @@ def replay(
         if times > 1:
             return _count_verdicts(folder, where, place, times, other, verbose=verbose)
         result = again(folder, where, place, other=other)
+        if result.failures:
+            known = Known.load(where)
+            say_failures(known, known.identified(system_of(spec), result.failures))
     _say_checkers(result.results, verbose=verbose)
     return _say_simulated(result, folder) if simulated and at is None else _say_real(result)
 

@@ -17,7 +17,8 @@ import typer
 from harness.campaigns.criteria.conclusion import Conclusion, verdict_of
 from harness.campaigns.criteria.pass_criteria import LIMITS, Judgement
 from harness.campaigns.defining.campaign import Campaign, Overrides, baselines, load, plan
-from harness.campaigns.failures.known_failures import first_of_each_kind, of_systems, plan_reruns, remember
+from harness.campaigns.failures.campaign_failures import CampaignFailures
+from harness.campaigns.failures.reruns import plan_reruns
 from harness.campaigns.failures.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.output.display import COLOURS, CampaignProgress, show_results, show_table
@@ -58,6 +59,7 @@ from harness.errors import INVALID, UsageError, as_usage_error
 from harness.executing.entries.journal_entry import Figures, by_workload
 from harness.executing.entries.workload_totals import workload_lines
 from harness.executing.planned_run import Planned
+from harness.failures.known import Known
 from harness.limitations import brief_lines, full_lines
 from harness.planning import project as projects
 from harness.planning.flags import Argument, arguments, command_line
@@ -66,7 +68,7 @@ from harness.planning.plan import checked, is_valid
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.provenance import inputs_of
-from harness.storage.store import default_root, utc_now, write_atomic
+from harness.storage.store import default_root, write_atomic
 from splitbrain_io.console import is_verbose
 from splitbrain_io.english import count
 from splitbrain_io.errors import check_output
@@ -137,11 +139,13 @@ def run(
         check_output(path, flag, chain([campaign], inputs_of(run.spec for run in planned)))
     remote_pool = place_of(dask, jobs)
     run_store = open_store(store)
-    known_failures = of_systems(run_store, (run.spec for run in planned if run.expect == "valid"))
+    known_failures = CampaignFailures(
+        Known.load(run_store), (run.spec for run in planned if run.expect == "valid")
+    )
     progress = CampaignProgress(planned)
     runner = CampaignRunner(definition, planned, str(campaign), run_store, progress, known_failures)
     runner.open(resume=resume)
-    reruns = len(plan_reruns(known_failures))
+    reruns = len(plan_reruns(known_failures.reruns))
     _say_start(runner, reruns, rerun_command(campaign, overrides, store), resume=resume)
 
     workers = jobs or os.cpu_count() or 1
@@ -162,7 +166,7 @@ def run(
             say_failure(failure)
             failures.append(failure)
     finally:  # All runs are done, so Ctrl-C skips only the shrinking.
-        remember(run_store, runner.folder, runner.state.runs, runner.state.known, utc_now())
+        known_failures.remember(runner.folder)
         page = campaign_report(runner.folder)
         _copy_results(runner.folder, junit, summary)
         say_refused(runner.state, campaign)
@@ -197,9 +201,9 @@ def _say_start(runner: CampaignRunner, reruns: int, command: str, *, resume: boo
 
 def _distinct_failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> Iterator[Minimized]:
     """Return the example of each kind of failure, minimized if ``shrink`` is set."""
-    first_runs = first_of_each_kind(runner.state.runs)
+    first_runs = runner.failures.to_examine(runner.state.known, runner.folder)
     if not shrink:
-        return (Minimized(run, runner.folder / run.folder) for run in first_runs)
+        return iter(first_runs)
     return minimized(
         runner.folder,
         first_runs,
@@ -245,7 +249,7 @@ def say_outcome(state: State, judgement: Judgement, page: Path, *, has_matrix: b
     """Print a campaign's table and caveats, and then its result with the criterion that decided it."""
     conclusion = judgement.conclusion
     _say_tables(state, conclusion, page.parent, has_matrix=has_matrix)
-    say_known(state, page.parent)
+    say_known(state)
     say_unexplained(state, page.parent)
     if is_verbose():
         _say_details(state, judgement)

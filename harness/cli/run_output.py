@@ -9,8 +9,10 @@ from checkers import scope
 from checkers.result import Result, Verdict
 from harness.checking.verdicts import STYLES, result_lines
 from harness.diagnosis.console import Room, brief, run_headline
+from harness.diagnosis.identity import Identity
 from harness.storage.store import run_argument
 from splitbrain_io.console import is_verbose, say
+lazy from harness.failures.known import Known
 
 LINES = 11
 """The summary of a failed run has at most this many lines, besides its seed, verdict, report and next command."""
@@ -41,6 +43,15 @@ def say_run(
             say_lines(scope.tolerated_lines(results), "yellow")
     say(f"verdict: {verdict}", STYLES[verdict])
     say_lines([told.reason], "bold")
+
+
+def say_failures(known: Known, failures: Iterable[Identity]) -> None:
+    """Name the identified failures of a run, and say which are accepted or were fixed."""
+    for failure in failures:
+        record, state = known.records.get(failure.id), ""
+        if record is not None and record.state != "open":
+            state = f" (accepted: {record.because})" if record.state == "accepted" else " (regression)"
+        say_lines([f"failure {failure.id}{state}: {failure.title}"])
 
 
 def command_for(name: str, directory: Path) -> str:

@@ -28,7 +28,9 @@ from harness.planning.spec import SECOND, RunSpec
 from harness.storage.store import slug
 lazy from harness.campaigns.calibration.single_run import plan_of
 lazy from harness.cli.latest import file_or_latest
-lazy from harness.cli.run_output import command_for, say_report, say_run
+lazy from harness.cli.run_output import command_for, say_failures, say_report, say_run
+lazy from harness.failures.known import Known
+lazy from harness.failures.sightings import remember_run
 lazy from harness.gating.versions.commit_builds import at_version
 lazy from harness.inspecting.inspection import record_steps, steps_max
 lazy from harness.live import slow_starts
@@ -147,6 +149,9 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
     for line in _details(outcome.summary):
         detail(line)
     say_run(directory, outcome.verdict, outcome.results, list(_remarks(outcome.summary)))
+    if outcome.verdict == "invalid":
+        known = Known.load(opened_store)
+        say_failures(known, remember_run(known, directory))
     next_command = command_for("shrink", directory) if outcome.verdict == "invalid" else ""
     say_report(directory / "report.html", next_command)
     if open_report:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from checkers.record import TraceEvent
+from checkers.replicas.invariants import rule_in
 from checkers.requests import OWN_CLIENTS, SETUP_CLIENT, named, ordinal, parse, plain_name
 from harness.diagnosis import prose
 
@@ -55,13 +56,13 @@ def with_plain_timestamps(text: str) -> str:
 def invariant_reason(event: TraceEvent, length: int) -> str:
     """Say why an invariant failed, cut to ``length``. The name of a rule follows the reason instead of leading it."""
     why = str(event.data.get("why") or "")
-    rule = re.match(r"((?:[A-Z][a-z]*)+)(?<!Error)(?<!Exception): (?=\S)", why)
-    if rule is None or rule[1].istitle() or rule[1].isupper():
+    rule = rule_in(why)
+    if not rule:
         return prose.cut(why, length)
-    reason = prose.cut(why[rule.end() :], length)
+    reason = prose.cut(why.removeprefix(f"{rule}: "), length)
     if re.search(r" \([a-z ]+\)$", reason):  # one remark in parentheses is enough
-        return f"{reason[:-1]}; rule `{rule[1]}`)"
-    return f"{reason} (rule `{rule[1]}`)"
+        return f"{reason[:-1]}; rule `{rule}`)"
+    return f"{reason} (rule `{rule}`)"
 
 
 def invariant_words(name: str) -> str:

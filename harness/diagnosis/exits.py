@@ -13,9 +13,9 @@ from checkers.runs.crashes import ENDING, INNER_CRASH, KINDS, Crash, Crashes
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault, disturbances
-from harness.diagnosis.identity import without_data
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.operations import responding_node
+from harness.diagnosis.quoted_data import without_data
 from harness.diagnosis.roles import ENDS
 from harness.storage.redaction import Redactor
 from nemeses.types import maintenance

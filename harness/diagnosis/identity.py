@@ -1,43 +1,45 @@
-"""Tells the failures of real systems apart: by the anomaly, the types of request that fail, and their error.
+"""Decides which failures a run has, and when two are the same.
 
-A run shows at most two failures: wrong results, and a loss of service. The anomalies within each follow from one
-another, as an outage does from a crash, or a divergence from a lost write.
+A run has one failure for each cause of a crash, one for each of the user's checks that failed, and one for all other
+wrong results. A loss of service belongs to the crash, if there is one. Beside wrong results, it is a failure of its
+own only if its error says more than that time ran out.
+
+Users commit ids that are checksums of ``Identity.key``, so a change to it renames their failures.
 """
 
 from __future__ import annotations
 
+import math
 import re
-import zlib
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
 
 import msgspec
 
 from checkers.declarations import Evidence, Severity
 from checkers.errors import ErrorKind, classify, is_timeout
 from checkers.result import Anomaly, Result
+from checkers.runs.crash_causes import gist
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
 from harness.systems.port import STATEMENT
-from splitbrain_io.log_lines import CONTEXT, WORD
 
-TEXT_MAX, SHOWN_MAX = 400, 160
-"""how many characters of an error are stored, and shown"""
+TEXT_MAX, TITLE_MAX = 400, 160
+"""how many characters of an error are stored, and how many a title has"""
 TOTAL_OUTAGE = "no-progress-after-heal"
 """All requests fail in this anomaly, so it is chance which type it names."""
+ANY_INVARIANT = "invariants:invariant-violated"
+"""the signature of all of a protocol's own invariants, which are told apart by their names"""
+INVARIANT = "invariant "
+"""the beginning of the key of such an invariant"""
 DIRECTORIES = re.compile(r"(?:/[\w.-]+){2,}(?=(?:/[\w.-]+){2})")
 """the beginning of a long path, without its last two parts"""
-CUT_END = re.compile(r"(?:\[[^]]*)?\S*$")
-"""the end of a cut text that may be incomplete: its last word, and any bracket that is open before it"""
-QUOTATION = re.compile(r'(?P<word>\w )?"(?P<text>(?:[^"\\]|\\.)*)(?:"|$)')
-"""a text in double quotes, whose end may have been cut off, and the end of a word that introduces it"""
-DATA_DIGITS_MIN = 10
-"""A quotation with fewer digits is not taken for data. It may be the condition of an assertion."""
 
-_Found = Sequence[tuple[Result, Anomaly]]
+_Found = list[tuple[Result, Anomaly]]
 
 
-class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What distinguishes a failure. An empty field is unknown, as in the records of earlier releases."""
+class Identity(msgspec.Struct, frozen=True, omit_defaults=True, eq=False):
+    """A failure, as one run showed it. Two are equal if their ``key`` is. Earlier releases stored fewer fields."""
 
     sign: str
     """its worst anomaly, as ``checker:type``"""
@@ -48,35 +50,70 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
     also: tuple[str, ...] = ()
     """its other anomalies"""
     crash: str = ""
-    """why a node exited"""
+    """what a node that crashed has said, or how it ended"""
+    cause: str = ""
+    """the cause of that crash (checkers/runs/crash_causes.py), or the source of a check's failed assertion"""
+    invariants: tuple[str, ...] = ()
+    """the rules that the nodes broke in their own state, the earliest first"""
     of_transactions: bool = False
     """whether it violates isolation, where one defect shows as different anomalies from run to run"""
+    faults: tuple[str, ...] = ()
+    """the types of the faults that had begun when it showed (fault_types.py)"""
+    description: str = ""
+    """what happened, in words"""
+    id: str = ""
+    """its record (harness/failures/known.py), if that has been looked up"""
+    is_accepted: bool = False
+    is_beside_accepted: bool = False
+    """whether it is a further anomaly of an accepted failure, which does not cover it"""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Identity) and self.key == other.key
+
+    def __hash__(self) -> int:
+        return hash(self.key)
+
+    def __str__(self) -> str:
+        return self.title
+
+    @property
+    def key(self) -> str:
+        """What all runs with this failure have in common. The first broken invariant is nearest to the defect."""
+        if self.crash:
+            return f"crash: {self.cause or gist(self.crash)}"
+        if self.invariants:
+            return self.invariants[0]
+        if self.of_transactions:
+            return "isolation"
+        if self.has_cause:
+            return f"outage: {gist(self.error)}"
+        return " ".join((self.sign, *self.requests, self.cause)).strip()
+
+    @property
+    def title(self) -> str:
+        title = " ".join((self.description or title_of(self.key, self.sign)).split())
+        return (
+            title if len(title) <= TITLE_MAX else f"{title[: TITLE_MAX // 2]} ... {title[-TITLE_MAX // 2 :]}"
+        )
 
     @property
     def signs(self) -> tuple[str, ...]:
         return self.sign, *self.also
 
     @property
-    def name(self) -> str:
-        """Its anomaly, and for a crash a checksum of the reason, as one word that is the same in every run."""
-        if not self.crash:
-            return self.sign
-        return f"{self.sign}:{checksum(self.crash)}"
-
-    def name_in(self, names: Container[str]) -> str:
-        """Return ``name``, or a name that earlier releases gave it if ``names`` has that.
-
-        Their checksums covered quoted data, and they called every crash of a real node ``startup:panic``.
-        """
-        signs = (self.sign, "startup:panic") if self.sign == "startup:crash" else (self.sign,)
-        checksums = (_checksum_of_words(self.crash), checksum(self.crash)) if self.crash else ()
-        spellings = (f"{sign}:{word}" for sign in signs for word in checksums)
-        return next((name for name in spellings if name in names), self.name)
+    def anomalies(self) -> tuple[str, ...]:
+        """Its invariants and other anomalies, each as the ``key`` of a failure that has only that one."""
+        unnamed = {ANY_INVARIANT} if self.invariants else set()
+        return tuple(dict.fromkeys((*self.invariants, *(one for one in self.signs if one not in unnamed))))
 
     @property
     def has_cause(self) -> bool:
         """Whether it has a crash or an error that says more than that time ran out."""
         return bool(self.crash or (self.error and not is_timeout(self.error)))
+
+    @property
+    def is_total_outage(self) -> bool:
+        return any(sign.endswith(f":{TOTAL_OUTAGE}") for sign in self.signs)
 
     def is_lasting_error(self, *, is_embedded: bool) -> bool:
         """Return whether all requests failed to the end, with an error that more time would not cure.
@@ -84,74 +121,111 @@ class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
         A server may reject requests in any words while it starts, so it must say that it is broken. An embedded
         library starts inside the call that opens it, which a lack of CPU only delays.
         """
-        is_total = any(sign.endswith(f":{TOTAL_OUTAGE}") for sign in self.signs)
         kind = classify(self.error)
         may_pass = kind & (ErrorKind.TIMEOUT | ErrorKind.UNAVAILABLE)
         is_broken = ErrorKind.DAMAGE in kind or (is_embedded and ErrorKind.UNOPENED in kind)
-        return is_total and is_broken and not may_pass
+        return self.is_total_outage and is_broken and not may_pass
 
-    def matches(self, other: Identity) -> bool:
-        """Return whether both are the same failure. With the same crash or error, the anomalies may differ."""
-        if self.contradicts(other):
-            return False
-        share_error = self.error and other.error and not is_timeout(self.error)
-        return bool(self.sign == other.sign or share_error or (self.crash and other.crash))
-
-    def contradicts(self, other: Identity) -> bool:
-        """Return whether their crashes, errors or requests differ. After a crash, the errors only follow from it."""
-        if self.crash and other.crash:
-            return _differ(self.crash, other.crash)
-        if self.requests and other.requests and set(self.requests).isdisjoint(other.requests):
-            return True
-        if is_timeout(self.error) and is_timeout(other.error):
-            return False  # it is chance which of the timeouts on a request's way expires first
-        return bool(self.error and other.error) and _differ(self.error, other.error)
-
-    def __str__(self) -> str:
-        cause = self.crash or (
-            self.error and f"{', '.join(self.requests) or 'requests'} fail with {self.error}"
-        )
-        if len(cause) > SHOWN_MAX:
-            cause = without_data(cause)
-        if len(cause) > SHOWN_MAX:
-            cause = f"{cause[: SHOWN_MAX // 2]} ... {cause[-SHOWN_MAX // 2 :]}"
-        return f"{self.sign} [{cause}]" if cause else self.sign
+    def includes(self, key: str) -> bool:
+        """Return whether it is the failure with this key, or has that one among its further anomalies."""
+        return key == self.key or (not self.crash and key in self.anomalies)
 
 
-def identities(results: Sequence[Result]) -> list[Identity]:
-    """Return the unrelated failures of a run, the worst first.
+def of_anomaly(anomaly: str, faults: tuple[str, ...] = ()) -> Identity:
+    """Return the failure that is one of the ``Identity.anomalies`` of an accepted one."""
+    if anomaly.startswith(INVARIANT):
+        return Identity(ANY_INVARIANT, invariants=(anomaly,), faults=faults, is_beside_accepted=True)
+    return Identity(anomaly, faults=faults, is_beside_accepted=True)
 
-    Beside wrong results, only an outage or a crash is a second failure. A lagging replica, say, is not.
-    """
-    found = worst_first(results)
-    wrong = [pair for pair in found if not _is_of_service(*pair)]
-    service = [pair for pair in found if _is_of_service(*pair)]
-    if wrong and service:
-        second = _identity(service)
-        if second.error or second.crash:
-            return [_identity(wrong), second]
-    return [_identity(found)] if found else []
+
+def title_of(key: str, sign: str = "", results: Iterable[Result] = ()) -> str:
+    """Describe a failure by its key, and by the declaration of its anomaly ``sign``."""
+    if key.startswith(INVARIANT):
+        return f"Invariant {key.removeprefix(INVARIANT)} violated"
+    if key.startswith(("crash: ", "outage: ")):
+        return key[0].upper() + key[1:]
+    sign = sign if key == "isolation" else key.partition(" ")[0]
+    anomaly = declared.of_signature(sign, results)
+    words = ": ".join(filter(None, (anomaly.title, anomaly.meaning)))
+    return words[:1].upper() + words[1:] or sign
+
+
+def identities(
+    results: Sequence[Result], faults_before: Callable[[Sequence[Anomaly]], Iterable[str]] = lambda _: ()
+) -> list[Identity]:
+    """Return the failures of a run, the worst first. ``faults_before`` gives the types that preceded anomalies."""
+    groups: dict[tuple[str, ...], _Found] = {}
+    for result, anomaly in worst_first(results):
+        groups.setdefault(_group_of(result, anomaly), []).append((result, anomaly))
+    service = groups.get(("service",), [])
+    crashes = [found for (kind, *_), found in groups.items() if kind == "crash"]
+    others = [found for found in groups.values() if found is not service]
+    if service and others and (crashes or not _identity(service, faults_before).has_cause):
+        (crashes or others)[0].extend(groups.pop(("service",)))
+    return [_identity(found, faults_before) for found in groups.values()]
+
+
+def stored_identities(results: Sequence[Result], summary: Mapping[str, Any]) -> list[Identity]:
+    """Return the failures that were found when a run was checked. Earlier releases stored only the results."""
+    return msgspec.convert(summary.get("failures", []), list[Identity]) or identities(results)
+
+
+def _group_of(result: Result, anomaly: Anomaly) -> tuple[str, ...]:
+    facts = anomaly.facts
+    if facts.exception or facts.exit:
+        return "crash", facts.cause or gist(facts.exception or facts.exit)
+    if _is_of_service(result, anomaly):
+        return ("service",)
+    return ("wrong",) if facts.assertion is None else ("check", anomaly.type)
 
 
 def _is_of_service(result: Result, anomaly: Anomaly) -> bool:
     return declared.anomaly_type(result, anomaly.type).severity in (Severity.CRASH, Severity.LIVENESS)
 
 
-def _identity(found: _Found) -> Identity:
-    sign, *also = dict.fromkeys(f"{result.checker}:{anomaly.type}" for result, anomaly in found)
-    service = [(result, anomaly) for result, anomaly in found if _is_of_service(result, anomaly)]
-    outages = [
-        a for result, a in service if declared.anomaly_type(result, a.type).evidence is Evidence.OUTAGE
-    ]
-    requests = {a.facts.requests for a in outages if a.type != TOTAL_OUTAGE and a.facts.error}
-    return Identity(
+def _identity(found: _Found, faults_before: Callable[[Sequence[Anomaly]], Iterable[str]]) -> Identity:
+    sign, *also = dict.fromkeys(_signature(*pair) for pair in found)
+    result, worst = found[0]
+    facts = worst.facts
+    violations = sorted((pair for pair in found if _is_of_state(*pair)), key=lambda pair: _moment(pair[1]))
+    outages = [a for r, a in found if declared.anomaly_type(r, a.type).evidence is Evidence.OUTAGE]
+    outages = outages if _is_of_service(result, worst) else []
+    first = [violations[0][1]] if violations else [a for r, a in found if _signature(r, a) == sign]
+    identity = Identity(
         sign,
-        requests=tuple(sorted(requests)),
-        error=_first(_error(anomaly) for anomaly in outages),
+        requests=tuple(
+            sorted({a.facts.requests for a in outages if a.type != TOTAL_OUTAGE and a.facts.error})
+        ),
+        error=_shortened(next(filter(None, map(_error, outages)), "")),
         also=tuple(also),
-        crash=_first(anomaly.facts.exception or anomaly.facts.exit for _, anomaly in service),
-        of_transactions=bool(found[0][1].facts.txns),
+        crash=_shortened(facts.exception or facts.exit),
+        cause="" if facts.invariant else facts.cause,
+        invariants=tuple(dict.fromkeys(_rule(*pair) for pair in violations)),
+        of_transactions=bool(facts.txns),
+        faults=tuple(sorted(set(faults_before(first)))),
     )
+    description = title_of(identity.key, sign, [result for result, _ in found])
+    if facts.assertion is not None:
+        description = worst.summary[:1].upper() + worst.summary[1:TEXT_MAX]
+    return msgspec.structs.replace(identity, description=description)
+
+
+def _signature(result: Result, anomaly: Anomaly) -> str:
+    return f"{result.checker}:{anomaly.type}"
+
+
+def _is_of_state(result: Result, anomaly: Anomaly) -> bool:
+    """Return whether an anomaly is a broken rule that the nodes' own trace shows. That of leaders is only context."""
+    return bool(anomaly.trace_indexes) and not anomaly.facts.leaders and not _is_of_service(result, anomaly)
+
+
+def _moment(anomaly: Anomaly) -> tuple[float, str]:
+    return max(anomaly.trace_indexes, default=math.inf), anomaly.type
+
+
+def _rule(result: Result, anomaly: Anomaly) -> str:
+    facts = anomaly.facts
+    return INVARIANT + (facts.cause or facts.invariant) if facts.invariant else _signature(result, anomaly)
 
 
 def _error(anomaly: Anomaly) -> str:
@@ -159,56 +233,5 @@ def _error(anomaly: Anomaly) -> str:
     return DIRECTORIES.sub("/...", anomaly.facts.error.partition(STATEMENT)[0])
 
 
-def _first(texts: Iterable[str]) -> str:
-    return " ".join(next(filter(None, texts), "").split())[:TEXT_MAX]
-
-
-def checksum(error: str) -> str:
-    """Return one word for an error, which is the same in every run."""
-    return _checksum_of_words(without_data(error))
-
-
-def _checksum_of_words(error: str) -> str:
-    return f"{zlib.crc32(b' '.join(_words(error))):08x}"
-
-
-def without_data(error: str) -> str:
-    """Replace the data that an error quotes, such as a torn record, with an ellipsis.
-
-    A quotation is data if it stands within a sentence and has more digits than letters of words. Other quotations
-    may be the reason itself, as in ``err="disk full"`` or ``assertion "size > 0" failed``.
-    """
-
-    def shown(quotation: re.Match[str]) -> str:
-        text = quotation["text"]
-        digits = sum(map(str.isdigit, text))
-        letters = sum(map(len, WORD.findall(text.encode(errors="replace"))))
-        is_data = quotation["word"] and digits >= DATA_DIGITS_MIN and digits > letters
-        return f'{quotation["word"]}"\u2026"' if is_data else quotation[0]
-
-    return QUOTATION.sub(shown, error)
-
-
-def _differ(one: str, other: str) -> bool:
-    """Return whether two stored errors have different words. One that was cut need only begin like the other."""
-    # The same quotation can count as data in only one of them, if its numbers are longer there.
-    if _words(one) == _words(other) or _words(without_data(one)) == _words(without_data(other)):
-        return False
-    return not (_is_cut_from(one, other) or _is_cut_from(other, one))
-
-
-def _is_cut_from(text: str, whole: str) -> bool:
-    if len(text) < TEXT_MAX:
-        return False
-    beginning = CUT_END.sub("", text)
-    return _begins_with(whole, beginning) or _begins_with(without_data(whole), without_data(beginning))
-
-
-def _begins_with(text: str, beginning: str) -> bool:
-    words = _words(beginning)
-    return bool(words) and _words(text)[: len(words)] == words
-
-
-def _words(text: str) -> list[bytes]:
-    """Return an error without what varies from run to run, such as numbers, nodes, dates and paths."""
-    return WORD.findall(CONTEXT.sub(b" ", text.encode(errors="replace")))
+def _shortened(text: str) -> str:
+    return " ".join(text.split())[:TEXT_MAX]

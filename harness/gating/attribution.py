@@ -21,6 +21,7 @@ from typing import Literal, NamedTuple
 from harness.comparing.significance import fisher
 from harness.diagnosis import declared
 from harness.diagnosis.identity import Identity
+from harness.failures.accepted_lines import names_of
 from harness.limitations import Kind, Limitation
 from harness.planning.spec import RunSpec
 from splitbrain_io.english import count, listing
@@ -113,15 +114,14 @@ class ObservedRun:
         """Return one of its anomalies, with the reason of the crash that it belongs to, if there was one."""
         for failure in self.failures:
             if signature in failure.signs:
-                return Identity(signature, crash=failure.crash)
+                return Identity(signature, crash=failure.crash, cause=failure.cause if failure.crash else "")
         return Identity(signature)
 
     def has(self, failure: Identity) -> bool:
         """Return whether it had this failure. A crash for another reason is another failure."""
-        own_failures = [self.failure(signature) for signature in self.anomalies]
         if failure.crash:
-            own_failures = [own for own in own_failures if own.crash]
-        return any(failure.matches(own) for own in own_failures)
+            return failure in map(self.failure, self.anomalies)
+        return failure.sign in self.anomalies
 
 
 Round = Mapping[str, ObservedRun]
@@ -282,7 +282,8 @@ class Experiment(ABC):
 
     def name_of(self, failure: Identity) -> str:
         """Return a failure's name, as a checked-in line spells it if one accepts the failure."""
-        return failure.name_in(self._accepted)
+        names = names_of(failure)
+        return next((name for name in names if name in self._accepted), names[0])
 
     def examine(
         self, run: ObservedRun, arms: Sequence[str] = ALONE, same: Mapping[str, ObservedRun] = {}
@@ -344,7 +345,7 @@ class Experiment(ABC):
 
     def _add_to_case(self, failure: Identity, run: ObservedRun, arms: Sequence[str]) -> FailureCase:
         """Add a failed run to the case of one of its failures, and return that case. The first run creates it."""
-        case = self._cases.setdefault((failure.name, arms), FailureCase(failure, arms))
+        case = self._cases.setdefault((f"{failure.sign} {failure.key}", arms), FailureCase(failure, arms))
         case.shown.setdefault(case.failed_arm, run)
         case.passed_alone = max(case.passed_alone, run.passed_alone)
         if not run.is_dismissible:

@@ -294,7 +294,7 @@ class ChangeGate:
         has_unexecuted_statements = not self._executed.issuperset(changed_statements)
         if has_unexecuted_statements and not self._has_new_failure:
             self._executed |= _executed_by_import(protocol, self.change.root)
-        answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
+        answer = correctness.answer(inquiry, hunter, protocol.edits)
         self._add_caveats_of_hunt(answer, protocol)
         took_s = first_turn_took_s + (time.monotonic() - second_turn_began)
         self._add(Section(protocol.name, CORRECT, answer, took_s))

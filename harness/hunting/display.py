@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from textwrap import shorten
@@ -12,13 +11,12 @@ from threading import Event, Thread
 from rich.console import Console
 
 from checkers.labels import label
-from harness.campaigns.failures.distinct_failures import distinct, first_unseen
+from harness.campaigns.failures.distinct_failures import first_unseen
 from harness.campaigns.output.display import announce
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
-from harness.diagnosis.severity import is_late
 from harness.executing.entries.journal_entry import BRIEF_MAX, Entry, figures
 from harness.executing.entries.verdict_counts import RunTally
 from harness.executing.entries.workload_totals import overall, workload_lines
@@ -35,7 +33,7 @@ UNREACHED_MAX = 12
 
 
 def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -> list[str]:
-    """Summarize verdicts, kinds of failure and unknown, and coverage. ``together`` counts short runs in line one."""
+    """Summarize verdicts, kinds of unknown, and coverage. ``together`` counts short runs in line one."""
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
@@ -65,33 +63,33 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
     total = figures(long)
     counts = [total.verdicts, *([short.verdicts] if short.runs else [])]
     if together and short.runs:
-        both = (
-            f"{count(total.runs + short.runs, 'run')} ({total.runs:,} long, {short.runs:,} short): "
-            f"{total.valid + short.valid:,} valid, {total.invalid + short.invalid:,} invalid, "
-            f"{total.unknown + short.unknown:,} unknown"
-        )
-        counts = [both]
-    late = {entry.sign for entry in entries if entry.is_liveness}
-    return [*counts, *_kinds(long, short, late)]
+        tally = _tally(entries, short)
+        counts = [f"{count(tally.runs, 'run')} ({total.runs:,} long, {short.runs:,} short): {tally}"]
+    return [*counts, *_unknowns(long, short)]
 
 
 def unrepeated(entries: Sequence[Entry], short: ShortRuns | None) -> list[str]:
     """Describe the failures of short runs that no stored run shows, as when the protocol is not deterministic."""
-    shown = {signature for entry in entries for signature in entry.anomalies}
+    shown = {failure.key for entry in entries for failure in entry.failures}
     return [
         f"a short run failed, but no repetition showed that ({example})"
-        for signature, example in (short.examples if short else {}).items()
-        if signature not in shown
+        for key, example in (short.examples if short else {}).items()
+        if key not in shown
     ]
 
 
 def totals(entries: Sequence[Entry], short: ShortRuns | None) -> str:
     """Count the long and short runs together, as in ``20 runs: 19 valid, 1 invalid``."""
-    tally = RunTally() if short is None else RunTally(short.valid, short.invalid, short.unknown)
+    tally = _tally(entries, short or ShortRuns())
+    return f"{count(tally.runs, 'run')}: {tally.brief}" if tally.runs else "no runs"
+
+
+def _tally(entries: Sequence[Entry], short: ShortRuns) -> RunTally:
+    tally = short.tally
     for entry in entries:
         if entry.group != SHORT:
             tally.add(entry.standing)
-    return f"{count(tally.runs, 'run')}: {tally.brief}" if tally.runs else "no runs"
+    return tally
 
 
 def coverage(reached: Tried) -> str:
@@ -104,10 +102,8 @@ def coverage(reached: Tried) -> str:
     )
 
 
-def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:
-    """Return a line, with the number of runs, for each kind of failure and each checker that could not decide."""
-    failures = Counter({Identity(signature): runs for signature, runs in short.failures.items()})
-    failures.update({one.identity: len(one.runs) for one in distinct(long)})
+def _unknowns(long: Sequence[Entry], short: ShortRuns) -> list[str]:
+    """Return a line, with the number of runs, for each checker that could not decide."""
     both = ShortRuns()
     for entry in long:
         if entry.verdict == "unknown":
@@ -115,15 +111,7 @@ def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]
     for checker, reason in short.unknowns.items():
         both.count_unknown(checker, Reason(reason.runs, reason.seed, f"{label(checker)}: {reason.why}"))
     reasons = sorted(both.unknowns.values(), key=lambda reason: -reason.runs)
-    return [
-        *(
-            f"  {runs:,} invalid: {failure}"
-            for failure, runs in sorted(
-                failures.most_common(), key=lambda kind: kind[0].sign in late or is_late(kind[0].sign)
-            )
-        ),
-        *(f"  {r.runs:,} unknown, such as {r.why}" for r in reasons),
-    ]
+    return [f"  {r.runs:,} unknown, such as {r.why}" for r in reasons]
 
 
 def _code(code: CodeCoverage) -> list[str]:
@@ -169,8 +157,8 @@ class HuntProgress:
         self._until = time.monotonic() + seconds
         self._entries: list[Entry] = []
         self._short = ShortRuns()
-        self._printed: set[str] = set()
-        self._announced: list[Identity] = []
+        self._announced: set[str] = set()
+        """the ids of failures, and the texts of internal errors"""
         self._under_way: list[str] = []
         self._refreshed_at = time.monotonic()
         self._line = ExitStack()
@@ -199,15 +187,16 @@ class HuntProgress:
         del remaining
         self.note("", entry.folder)
         self._entries.append(entry)
-        kind = entry.sign or entry.why
-        if entry.identities and entry.verdict == "invalid":
-            if failure := first_unseen(entry, self._announced):
-                self._announced.append(failure)
-                announce(entry, self._console, failure.sign)
-        elif (entry.verdict == "invalid" or entry.failed) and kind not in self._printed:
-            self._printed.add(kind)
-            announce(entry, self._console)
+        if failure := first_unseen(entry, self._announced):
+            self._announced.add(failure.id)
+            self.announce(entry, failure)
+        elif entry.failed and entry.why not in self._announced:
+            self._announced.add(entry.why)
+            self.announce(entry, None)
         self._refresh()
+
+    def announce(self, entry: Entry, failure: Identity | None) -> None:
+        announce(entry, self._console, failure)
 
     def counted(self, short: ShortRuns) -> None:
         """Take the totals of the short runs so far."""

@@ -15,7 +15,7 @@ from rich.console import Console
 
 from harness.campaigns.criteria.pass_criteria import Judgement
 from harness.campaigns.defining.campaign import Campaign
-from harness.campaigns.failures.known_failures import KnownFailure, first_of_each_kind, of_systems, remember
+from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.shrink_failures import (
     CAMPAIGN_S,
     Minimized,
@@ -29,6 +29,7 @@ from harness.campaigns.runner import CampaignRunner
 from harness.errors import UsageError
 from harness.executing.jobs import WorkerPool
 from harness.executing.planned_run import Limits
+from harness.failures.known import Known
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import preparation
 from harness.hunting.scheduling.application_scheduler import ApplicationScheduler
@@ -37,7 +38,7 @@ from harness.hunting.scheduling.scheduler import Bounds, Scheduler
 from harness.hunting.scheduling.simulated_scheduler import SimulatedScheduler
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
-from harness.storage.store import Store, utc_now
+from harness.storage.store import Store
 
 SHRINK_SHARE = 0.25
 """Shrinking the failures of a hunt may take this share of its time."""
@@ -66,7 +67,7 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
     failures: Literal["first", "each kind"] = "each kind"
     """The hunt shrinks and returns either its first failure, or the first of each kind."""
     remembers: bool = True
-    """If this is true, the store's known failures are retried first, and new ones are added to them."""
+    """If this is true, the store's open failures are retried after the fixed ones, and new ones are added to them."""
     reports: bool = True
     """If this is true, shrinking writes HTML reports, for which it must replay runs."""
 
@@ -135,9 +136,10 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     An interrupted search does not pass.
     """
     warn_of_unused([request.base])
+    known = Known.load(store if request.remembers else None)
     scheduler = _prepare_scheduler(request, observer)
-    known = of_systems(store, [scheduler.space.base]) if request.remembers else []
-    runner = open_runner(scheduler, store, known, Limits())
+    failures_so_far = CampaignFailures(known, [scheduler.space.base], is_hunt=True)
+    runner = open_runner(scheduler, store, failures_so_far, Limits())
     observer.searching(runner.folder, scheduler)
 
     search_began = time.monotonic()
@@ -160,18 +162,19 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
 
     state = runner.state
     if request.remembers:
-        remember(store, runner.folder, state.runs, state.known, utc_now())
+        runner.failures.remember(runner.folder)
     assert state.tried is not None
     return HuntResult(runner.folder, state, state.tried, scheduler.runs, judgement, failures, interrupted)
 
 
 def open_runner(
-    scheduler: Scheduler, store: Store, known: list[KnownFailure], limits: Limits
+    scheduler: Scheduler, store: Store, failures: CampaignFailures, limits: Limits
 ) -> CampaignRunner:
-    """Create the directory of a hunt, and return the runner of the ``known`` failures and the scheduler's runs."""
+    """Create the directory of a hunt, and return the runner of its reruns and of the scheduler's runs."""
     campaign = Campaign(name=f"hunt-{scheduler.space.base.name}", limits=limits)
     # A hunt plans no runs in advance. The scheduler supplies them all.
-    runner = CampaignRunner(campaign, [], "hunt", store, scheduler.progress, known, scheduler)
+    runner = CampaignRunner(campaign, [], "hunt", store, scheduler.progress, failures, scheduler)
+    scheduler.failures = failures
     runner.open(resume=False)
     return runner
 
@@ -209,17 +212,16 @@ def _collect_failures(
     request: HuntRequest, runner: CampaignRunner, time_s: float, observer: HuntObserver
 ) -> list[Minimized]:
     """Return the failures that the request asks for. If there is time, shrink them for up to ``time_s``."""
-    runs = first_of_each_kind(runner.state.runs)
+    runs = runner.failures.to_examine(runner.state.known, runner.folder)
     if request.failures == "first":
         runs = runs[:1]
     # On a real cluster, shrinking needs the time to repeat a failed run at least once.
     failed_runs = [run for run in runner.state.runs if run.sign]
     has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in failed_runs)
     if not (runs and request.shrink and has_time):
-        results = [Minimized(run, runner.folder / run.folder) for run in runs]
-        for failure in results:
+        for failure in runs:
             observer.not_shrunk(failure)
-        return results
+        return runs
     observer.shrinking(time_s)
     results = []
     for failure in minimized(

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 
 from checkers.result import Result, Verdict
+from harness.diagnosis.identity import Identity, stored_identities
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError, one_line
 from harness.planning.guest import attempt
@@ -81,6 +82,7 @@ class Replayed(msgspec.Struct, kw_only=True):
     """the reason for the verdict of the replay"""
     results: list[Result] = []
     """the results of the replay, one for each checker"""
+    failures: list[Identity] = []
     changed_inputs: list[str] = []
     """what a guest has taken from its host that differs from the recorded run"""
 
@@ -144,6 +146,13 @@ def recorded_results(folder: Path) -> list[Result]:
         ) from e
 
 
+def recorded_failures(folder: Path) -> list[Identity]:
+    """Return the failures of a stored run, the worst first. Raises UsageError if it has no results."""
+    results = recorded_results(folder)
+    summary = msgspec.json.decode((folder / RESULTS_FILE).read_bytes()).get("summary")
+    return stored_identities(results, summary if isinstance(summary, dict) else {})
+
+
 def replay(
     folder: Path, store: Store, env: EnvName | None = None, timing: int = 0, other: RunSpec | None = None
 ) -> Replayed:
@@ -173,6 +182,7 @@ def replay(
             folder=str(live),
             found=why(outcome.results, outcome.verdict),
             results=outcome.results,
+            failures=outcome.failures,
         )
         if not timing and other is None:
             _compare_guests(folder, live, result)
@@ -189,6 +199,7 @@ def replay(
             other_build=other_build,
             folder=str(folder),
             results=outcome.results,
+            failures=outcome.failures,
         )
         compare(folder, again, result)
     return result

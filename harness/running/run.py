@@ -30,6 +30,7 @@ from checkers.record import Record
 from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
+from harness.diagnosis.identity import Identity, stored_identities
 from harness.diagnosis.run_summary import convergence
 from harness.errors import EarlyEndError, HarnessError, HungClientError, UserCodeError
 from harness.planning.checker_options import derived_options, options_of
@@ -47,6 +48,7 @@ from harness.running.recording.write_outages import outages_s
 from harness.running.verdict.adjustments import CheckedRun, adjust
 from harness.running.verdict.checking import Monitors, run_checkers
 from harness.running.verdict.cut_off_runs import cut_off_options, without_liveness
+from harness.running.verdict.failures import failures_of
 from harness.running.verdict.self_checks import EventCounter, raise_on, uncovered, unseen
 from harness.running.verdict.stop_at_first_violation import OnlineChecks, online_checkers
 from harness.running.verdict.storm_results import halted_results
@@ -69,6 +71,7 @@ class Outcome(msgspec.Struct):
 
     - ``operations``, ``ok``, ``ops``: client operations, successful ones, and lines of the history.
     - ``anomalies``: the anomaly types, sorted.
+    - ``failures``: those of an invalid run (diagnosis/identity.py).
     - ``bite``, ``shapes``: for each fault type and each ``type:variant``, how many faults took effect (``bit``),
       took none (``did_not_bite``), or were ``hidden``, ``unfired`` or ``unhealed``.
     - ``late_s``: the longest delay of a fault behind its schedule, if it exceeds ``LATE_S``.
@@ -91,6 +94,10 @@ class Outcome(msgspec.Struct):
     folder: Path
     use: Use | None = None
     """A run on a real cluster used this CPU time and memory during its phases. Other runs are not measured."""
+
+    @property
+    def failures(self) -> list[Identity]:
+        return stored_identities(self.results, self.summary)
 
 
 def execute(
@@ -384,6 +391,9 @@ class Recording:
     def leader_changes(self) -> int:
         return self._elections.changes()
 
+    def failures(self, results: Sequence[Result]) -> list[Identity]:
+        return failures_of(results, self._recorder.ops, self._trace)
+
     def summary(self, results: Sequence[Result]) -> dict[str, Any]:
         """Return the run's statistics for campaigns and reports."""
         ops = self._recorder.ops
@@ -399,6 +409,8 @@ class Recording:
             "deposed_by": self._elections.deposed_by(ops),
             **outages_s(self._planned, ops),
         }
+        if failures := self.failures(results):
+            summary["failures"] = msgspec.to_builtins(failures)
         lags = convergence(results)
         if lags:
             summary["convergence"] = lags

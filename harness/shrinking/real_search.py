@@ -25,8 +25,8 @@ from harness.planning.guest import with_timing
 from harness.planning.plan import is_valid
 from harness.planning.spec import RunSpec
 from harness.shrinking.delta_debugging import FEW_FAULTS
+from harness.shrinking.other_failures import OtherFailures
 from harness.shrinking.real_candidates import Failure, proof_of, size
-from harness.shrinking.same_failure import SameFailure
 from harness.storage import run_reader
 from harness.storage.shrunk import Shrunk
 
@@ -43,7 +43,7 @@ MISSED = 0.05
 
 Shown = list[str] | None
 """the signs that a run has in common with the failure; None if it has no result"""
-Fails = Callable[[str, Path | None, RunSpec], Shown]
+Fails = Callable[[Identity, Path | None, RunSpec], Shown]
 """executes a run, and keeps its files in the folder if it fails"""
 Work = Callable[[float], Shown]
 """waits so many seconds, and then does that for one run"""
@@ -104,18 +104,15 @@ class _Attempt(NamedTuple):
 class RealSearch:
     """A search from the failed run of ``spec`` in ``folder``, which ends at the monotonic time ``until``.
 
-    ``best`` has the result. Its files stay in ``scratch``. One defect shows as different transaction anomalies from
-    run to run, so any of them counts as the same failure.
+    ``best`` has the result. Its files stay in ``scratch``.
     """
 
     def __init__(self, spec: RunSpec, folder: Path, failure: Identity, scratch: Path, until: float) -> None:
-        sign = failure.sign
-        self._same = SameFailure(folder, failure)
-        checker = sign.partition(":")[0]
-        self._sign = f"{checker}:" if failure.of_transactions else sign
+        self._failure = failure
+        self._others = OtherFailures(folder)
         self._scratch, self._until = scratch, until
         self._is_exact = spec.traits.has_seeded_timing
-        self._steps = [_step(spec, folder, [sign])]
+        self._steps = [_step(spec, folder, [failure.sign])]
         self._running: dict[Future[Any], _Attempt] = {}
         self._numbered = self.tried = 0
         self._overhead_s = 0.0
@@ -138,7 +135,7 @@ class RealSearch:
             while clusters.has_room() and not ends() and (spec := self._next()) is not None:
                 self._numbered += 1
                 attempt = _Attempt(spec, self.best, self._scratch / str(self._numbered), time.monotonic())
-                run = partial(fails, self._sign, attempt.folder, spec)
+                run = partial(fails, self._failure, attempt.folder, spec)
                 self._running[clusters.begin(partial(_work, run, attempt.folder, self._until))] = attempt
             if not self._running:
                 break
@@ -165,7 +162,7 @@ class RealSearch:
             recurred=best.recurred(sign),
             complete=self.complete,
             run_s=round(self._expected_s(best.spec, max(best.overhead_s, self._overhead_s)), 1),
-            others=self._same.others,
+            others=self._others.kept,
         )
 
     def _is_small(self, spec: RunSpec) -> bool:
@@ -205,7 +202,7 @@ class RealSearch:
 
     def _ended(self, attempt: _Attempt, shown: list[str]) -> None:
         self.tried += 1
-        shown = self._same.confirmed(shown, attempt.folder)
+        self._others.look_at(attempt.folder)
         best, spec = self.best, attempt.spec
         self._overhead_s = time.monotonic() - attempt.began - spec.time_limit
         if spec is attempt.step.spec:

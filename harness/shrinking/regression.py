@@ -18,7 +18,7 @@ from workloads import registry as workloads
 
 FILE = "test_shrunk.py"
 
-_TEMPLATE = '''"""Regression test for {sign} in {what}. It fails until the bug is fixed."""
+_TEMPLATE = '''"""Regression test for {sign} in {what}. It fails until the bug is fixed or accepted."""
 
 import splitbrain
 
@@ -34,7 +34,6 @@ def test_{name}() -> None:
 
 _BODY = """\
     outcome = splitbrain.run(**RUN)
-    assert "{sign}" not in outcome.signs, outcome.diagnosis
     outcome.assert_valid(allow_unknown=True)  # a minimized run may give some checkers too little to check"""
 _OTHER_TIMINGS = """\
     # The first seed repeats the failure exactly, but only until the program or the machine changes.
@@ -51,16 +50,16 @@ _DISTURBING = ("nemesis", "faults", "heal", "swarm", "liars", "operations", "ove
 
 
 def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
-    """Return the source of a pytest module that runs ``spec`` and asserts that the anomaly ``sign`` does not occur.
+    """Return the source of a pytest module that runs ``spec`` and asserts that it has no failure but accepted ones.
 
     The test runs it ``repeats`` times, because a real cluster may not fail every time. It also requires a working
-    system: that run must show no other anomaly, and the workload must be valid without faults.
+    system: the workload must be valid without faults. ``sign`` is the anomaly after which the test is named.
     """
     given = fields_of(spec)
     what = f"{spec.system} with {spec.bug}" if spec.bug else spec.bin or spec.system
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
-    body = _BODY.format(sign=sign)
+    body = _BODY
     if spec.traits.has_seeded_timing:
         seeds = [spec.options.get(GUEST_SEED.name, spec.seed), *range(1, repeats)]
         body = _OTHER_TIMINGS.format(seeds=seeds) + indent(body.replace("**RUN", "**RUN | timing"), "    ")

@@ -27,7 +27,7 @@ from msgspec.structs import replace
 from checkers.history import Op, read
 from checkers.result import Anomaly
 from harness.diagnosis.identity import Identity, identities
-from harness.diagnosis.severity import signatures, timing_signatures, worst_first
+from harness.diagnosis.severity import timing_signatures, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
@@ -36,7 +36,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.report import run_report
 from harness.running import run as running
-from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_results
+from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_failures, recorded_results
 from harness.shrinking.delta_debugging import (
     FEW_FAULTS,
     fewer_faults,
@@ -53,7 +53,7 @@ from harness.shrinking.steps import fewest_steps, written_down
 from harness.storage import node_data
 from harness.storage.experiments import EXPERIMENTS_FILE
 from harness.storage.messages_file import ALTERED_FILE, MESSAGES_FILE
-from harness.storage.shrunk import FOLDER, SECOND, SHRUNK_FILE, Shrunk
+from harness.storage.shrunk import SHRUNK_FILE, Shrunk, directory_name
 from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
@@ -78,36 +78,37 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
     found: list[str] = []
     for _ in range(repeats):
-        with _anomalies(spec, needs_files=False) as (anomalies, _):
-            found += anomalies
+        with _failures(spec, needs_files=False) as (failures, _):
+            found += [sign for failure in failures for sign in failure.signs]
     return found
 
 
 @contextmanager
-def _anomalies(spec: RunSpec, *, needs_files: bool) -> Iterator[tuple[Sequence[str], Path | None]]:
-    """Execute a run, and yield its anomalies and its temporary directory. A short run can do without one."""
+def _failures(spec: RunSpec, *, needs_files: bool) -> Iterator[tuple[Sequence[Identity], Path | None]]:
+    """Execute a run, and yield its failures and its temporary directory. A short run can do without one."""
     if needs_files or not spec.short_ns:
         with _executed(spec) as (outcome, scratch):
-            yield signatures(outcome.results), scratch
+            yield outcome.failures, scratch
         return
     recording = running.Recording(make_plan(spec), None)
     recording.make(None)
-    yield signatures(recording.results()), None
+    yield identities(recording.results()), None
 
 
-def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
-    """Execute ``spec``, and return its anomalies that match ``sign``; None if it cannot be run or checked.
+def fails(failure: Identity, kept: Path | None, spec: RunSpec) -> Shown:
+    """Execute ``spec``, and return the anomaly with which it shows ``failure``; None if it cannot be run or checked.
 
-    ``sign`` is ``checker:type``, or ``checker:`` for any type. If ``spec`` enables a deliberate bug, an anomaly
-    counts only if it does not occur without that bug. The files of a failed run replace ``kept``.
+    A simulated run must also keep the failure's worst anomaly, which is what its reader wants to see. If ``spec``
+    enables a deliberate bug, an anomaly counts only if it does not occur without that bug. The files of a failed
+    run replace ``kept``.
     """
     try:
-        with _anomalies(spec, needs_files=kept is not None) as (anomalies, scratch):
-            found = [one for one in anomalies if sign in (one, one.partition(":")[0] + ":")]
+        with _failures(spec, needs_files=kept is not None) as (failures, scratch):
+            found = [sign for one in failures if (sign := _sign_in(one, failure, spec))]
             if found and spec.bug:
                 without = shown(replace(spec, bug=None))
                 found = [one for one in found if one not in without]
-            has_failed = found if spec.bug else anomalies
+            has_failed = found if spec.bug else failures
             if has_failed and kept is not None and scratch is not None:
                 shutil.rmtree(kept, ignore_errors=True)
                 node_data.delete(scratch)  # the original run has its own
@@ -115,6 +116,14 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
             return found
     except UsageError, HarnessError:
         return None
+
+
+def _sign_in(shown_failure: Identity, wanted: Identity, spec: RunSpec) -> str:
+    """Return the anomaly with which a run's failure is the ``wanted`` one; "" if it is another."""
+    is_same = shown_failure == wanted or (wanted.is_beside_accepted and shown_failure.includes(wanted.key))
+    if is_same and wanted.sign in shown_failure.signs:
+        return wanted.sign
+    return shown_failure.sign if is_same and not spec.simulated else ""
 
 
 def never() -> bool:
@@ -130,19 +139,19 @@ class Search:
 
     def __init__(
         self,
-        sign: str,
+        failure: Identity,
         jobs: int,
         on_progress: Callable[[RunSpec, int], None],
         *,
         tries: int = TRIES,
         ends: Callable[[], bool] = never,
     ) -> None:
-        """Prepare a search for runs that show the anomaly ``sign``, given as ``checker:type``.
+        """Prepare a search for runs that show ``failure``.
 
         ``on_progress`` is called after each run with the smallest failing run so far and the number of runs tried.
         """
         self._best: RunSpec | None = None
-        self._fails = partial(fails, sign, None)
+        self._fails = partial(fails, failure, None)
         self._jobs = jobs
         self._on_progress = on_progress
         self._tries = tries
@@ -224,12 +233,12 @@ def shrink(
     those on real clusters are over by the monotonic time ``until``. ``failure`` defaults to the run's worst.
     """
     spec, _ = load_spec(folder)
-    failure = failure or next(iter(identities(recorded_results(folder))), None)
+    failure = failure or next(iter(recorded_failures(folder)), None)
     if failure is None:
         raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
     sign, smallest = failure.sign, shrunk_directory(folder, failure)
     with Search(
-        sign, jobs, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
+        failure, jobs, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
     ) as search:
         found = spec if spec.simulated else search(_simulated(spec, folder))
         best = None if found is None else _smallest(found, sign, search)
@@ -266,8 +275,8 @@ def shrink(
 
 def shrunk_directory(run: Path, failure: Identity) -> Path:
     """Return where the smallest run for one of a run's failures is kept."""
-    is_second = failure in identities(recorded_results(run))[1:]
-    return run / (SECOND if is_second else FOLDER)
+    failures = recorded_failures(run)
+    return run / directory_name(failures.index(failure) if failure in failures else 0)
 
 
 def _verdict_without(spec: RunSpec, fault: int) -> str:

@@ -11,8 +11,6 @@ from harness.storage.json_file import read_json
 FOLDER = "shrunk"
 """the folder of the smallest run, inside that of the original run"""
 SHRUNK_FILE = "shrunk.json"
-SECOND = "shrunk-2"
-"""like ``FOLDER``, for a second, unrelated failure of the original run"""
 OTHER = "other"
 """with a number, the directory of a run in which shrinking met another failure"""
 
@@ -47,6 +45,11 @@ class Shrunk(msgspec.Struct, kw_only=True):
     without: list[str] = []
     """for each fault that is left, the verdict of the run without it; empty if these runs were not made"""
     others: list[OtherFailure] = []
+
+
+def directory_name(position: int) -> str:
+    """Return where a run keeps the smallest form of its failure at this position. The worst is at 0."""
+    return f"{FOLDER}-{position + 1}" if position else FOLDER
 
 
 def read_shrunk(folder: Path) -> Shrunk | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from io import BytesIO
+from itertools import islice
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -43,6 +44,11 @@ class TraceFile:
             for line in file:
                 if line.endswith(b"\n"):
                     yield _decode(line)
+
+    def at(self, index: int) -> list[TraceEvent]:
+        """Return the event with this index, if there is one, without decoding those before it."""
+        with self.open() as file:
+            return [*_decode_lines(b"".join(islice(file, index, index + 1)))]
 
     def blocks(self) -> Iterator[Sequence[TraceEvent]]:
         """Yield the events of a trace that this process has written, about a thousand at a time."""

@@ -133,6 +133,7 @@ def judge(
     """
     expected_valid = [entry for entry in entries if entry.expect == "valid"]
     total = figures(expected_valid)
+    total.invalid -= total.counts.accepted
     if short is not None:
         _add_short_runs(total, short, expected_valid)
     has_short_runs = short is not None and short.runs > 0
@@ -171,9 +172,9 @@ def judge(
 def _add_short_runs(total: Figures, short: ShortRuns, entries: Sequence[Entry]) -> None:
     """Add a hunt's short runs to ``total``, except the few that have an entry and so are already counted."""
     counted = [entry for entry in entries if entry.group == SHORT]
-    counted_invalid = [entry for entry in counted if entry.verdict == "invalid"]
+    counted_invalid = [entry for entry in counted if entry.standing == "invalid"]
     total.runs += max(0, short.runs - len(counted))
-    total.invalid += max(0, short.invalid - len(counted_invalid))
+    total.invalid += max(0, short.invalid - short.accepted - len(counted_invalid))
     total.unknown += short.unknown
 
 
@@ -195,7 +196,7 @@ def _check_execution(entries: Sequence[Entry], missing: int, checklist: _Checkli
 
 def _check_baseline(baseline: Sequence[Entry], checklist: _Checklist) -> None:
     for entry in baseline:
-        if entry.verdict == "valid" or entry.has_error:
+        if entry.verdict == "valid" or entry.is_accepted or entry.has_error:
             continue
         subject = f"{entry.system} {entry.workload}"
         checklist.add(
@@ -218,7 +219,7 @@ def _check_verdicts(gate: Gate, total: Figures, entries: Sequence[Entry], checkl
             f"{name}: {count} of {total.runs:,} (maximum {maximum})",
             met=count <= maximum,
             code=code,
-            violating=[entry for entry in entries if entry.verdict == verdict and not entry.has_error],
+            violating=[entry for entry in entries if entry.standing == verdict and not entry.has_error],
         )
 
 
@@ -413,16 +414,17 @@ def _unmeasured_criteria(
     return {key: reasons[key] for key in to_measure if key in reasons}
 
 
-def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _Checklist) -> None:
-    """Check the reruns of those known failures that this campaign covers.
-
-    ``known`` has the status of each known failure, and also of each failure that is new in this campaign.
-    """
+def _check_known_failures(gate: Gate, statuses: Sequence[Recurrence], checklist: _Checklist) -> None:
+    """Check the failures that were known, and the new ones that only the reruns of those have shown."""
     # A failure counts against the campaign only if the campaign requires its configuration to pass.
-    covered = [failure for failure in known if failure.counts]
-    known_before = [failure for failure in covered if failure.state != "new"]
-    if known_before:
-        recurred = [failure for failure in known_before if failure.state == "again"]
+    covered = [failure for failure in statuses if failure.counts]
+    returned = [failure for failure in covered if failure.state == "returned"]
+    if returned or any(failure.is_fixed for failure in covered):
+        text = f"fixed failures that returned: {len(returned)} (maximum 0)"
+        checklist.add("fixed failures stay fixed", text, met=not returned, code=INVALID, violating=returned)
+    still_open = [one for one in covered if one.state in ("again", "gone", "untried") and not one.is_fixed]
+    if still_open:
+        recurred = [failure for failure in still_open if failure.state == "again"]
         checklist.add(
             "known failures that show again",
             f"known failures that recurred: {len(recurred)} (maximum {gate.invalid})",
@@ -430,9 +432,7 @@ def _check_known_failures(gate: Gate, known: Sequence[Recurrence], checklist: _C
             code=INVALID,
             violating=recurred,
         )
-    new_failures = [failure for failure in covered if failure.state == "new"]
-    # A new failure that occurred in the rerun of a known one has that one's name. Other new failures have no name.
-    new_in_reruns = [failure for failure in new_failures if failure.name]
+    new_in_reruns = [failure for failure in covered if failure.state == "new" and failure.is_only_in_reruns]
     if new_in_reruns:
         checklist.add(
             "other failures beside known ones",

@@ -17,7 +17,7 @@ import msgspec
 
 from harness.campaigns.dask import variables
 from harness.campaigns.dask.moved_paths import Moves
-from harness.campaigns.failures.known_failures import families
+from harness.campaigns.failures.reruns import families
 from harness.errors import UsageError
 from harness.executing.jobs import Batch, Job, make_with_steps
 from harness.live.leftovers import run_scratch

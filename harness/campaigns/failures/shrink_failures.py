@@ -9,6 +9,8 @@ from pathlib import Path
 
 import msgspec
 
+from harness.campaigns.failures.reruns import is_rerun
+from harness.campaigns.results.recurrence import Recurrence
 from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.errors import HarnessError, UsageError
 from harness.executing.entries.journal_entry import Entry
@@ -35,6 +37,7 @@ class Minimized(msgspec.Struct, frozen=True):
     """If a smaller run was found that fails in the same way, it is in this directory."""
     outcome: Shrunk | None = None
     """This is None if the run was not shrunk."""
+    status: Recurrence | None = None
 
 
 def no_progress() -> AbstractContextManager[OnProgress]:
@@ -44,7 +47,7 @@ def no_progress() -> AbstractContextManager[OnProgress]:
 
 def minimized(
     campaign: Path,
-    failures: Sequence[Entry],
+    failures: Sequence[Minimized],
     time_s: float,
     *,
     jobs: int,
@@ -58,16 +61,17 @@ def minimized(
     With ``report``, each smallest run gets an HTML report.
     """
     until = time.monotonic() + time_s
-    for number, run in enumerate(failures):
+    for number, failure in enumerate(failures):
+        run, directory, result = failure.run, failure.directory, failure
+        if is_rerun(run.number):  # A reproducer is already as small as it gets.
+            yield failure
+            continue
         now = time.monotonic()
         failures_left = len(failures) - number
         equal_share_s = (until - now) / failures_left
         # On a real cluster, a failure gets the time for two runs even if that is more than its share.
         one_run_s = 0.0 if traits_of(run.env).is_simulated else run.elapsed_s
         share_s = max(equal_share_s, 2 * one_run_s)
-        worst_failure = run.identities[0] if run.identities else None
-        directory = campaign / run.folder
-        result = Minimized(run, directory)
         # A run that cannot be shrunk must not make the campaign fail.
         with suppress(UsageError, HarnessError), progress() as on_progress:
             spec = load_spec(directory)[0]
@@ -79,9 +83,9 @@ def minimized(
                     until=min(until, now + share_s),
                     report=report,
                     clusters=pool,
-                    failure=worst_failure,
+                    failure=run.failures[0],
                 )
-                result = Minimized(run, directory, smallest, outcome)
+                result = Minimized(run, directory, smallest, outcome, failure.status)
                 _add_to_summary(campaign, run, outcome)
         yield result
 

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.failures.distinct_failures import first_unseen
-from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
+from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.output.fault_table import Cell, FaultTable
 from harness.campaigns.output.time_left import TimeLeft
 from harness.diagnosis import prose
@@ -27,7 +27,7 @@ from splitbrain_io.progress import PREFIX, status_line
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 """Each verdict is shown in this colour."""
-TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
+TONES = {**COLOURS, "accepted": "magenta", "expected": "magenta", "missed": "default"}
 """Results have these colours in the table. A run that should fail is ``expected`` if it did, else ``missed``."""
 
 
@@ -36,8 +36,7 @@ def _standing(entry: Entry) -> Standing:
 
     The rerun of a known failure is planned to fail, but the user hopes that it passes. It is counted by its verdict.
     """
-    is_known_rerun = entry.number <= FIRST_RERUN_NUMBER  # Reruns are numbered downwards from the first.
-    return entry.verdict if is_known_rerun else entry.standing
+    return entry.verdict if is_rerun(entry.number) else entry.standing
 
 
 def run_line(entry: Entry) -> str:
@@ -58,18 +57,19 @@ def run_line(entry: Entry) -> str:
 def surprising(entry: Entry) -> bool:
     """Return whether a run's outcome is unexpected, so that its line is shown at once."""
     has_internal_error = entry.failed
-    return has_internal_error or (entry.expect == "valid" and entry.verdict != "valid")
+    return has_internal_error or entry.standing in ("invalid", "unknown")
 
 
-def announce(entry: Entry, screen: Console, sign: str = "") -> None:
+def announce(entry: Entry, screen: Console, failure: Identity | None = None) -> None:
     """Show a failure at once with ``--verbose`` or in a CI log, since a CI job may be killed before the summary.
 
-    ``sign`` names the failure, which need not be the run's worst.
+    The ``failure`` need not be the run's worst.
     """
     if is_verbose():
         say(run_line(entry), COLOURS[entry.verdict])
     elif not screen.is_terminal:
-        screen.print(Text(f"{PREFIX}found {sign or entry.sign or 'an error'} in {entry.folder}"))
+        what = "an error" if failure is None else f"failure {failure.id} ({failure.sign})"
+        screen.print(Text(f"{PREFIX}found {what} in {entry.folder}"))
 
 
 class CampaignProgress:
@@ -79,7 +79,7 @@ class CampaignProgress:
         self._time_left = TimeLeft(planned)
         self._total = 0
         self._done = RunTally()
-        self._announced: list[Identity] = []
+        self._announced: set[str] = set()
         self._under_way: list[str] = []
         self._status_line = ExitStack()
         self._show: Callable[[str], None] = lambda _: None
@@ -116,8 +116,8 @@ class CampaignProgress:
             number = f"[{entry.number + 1}] " if is_planned else ""
             say(f"{self._done.runs:>5}/{self._total} done  {number}{run_line(entry)}")
         elif entry.standing == "invalid" and (failure := first_unseen(entry, self._announced)):
-            self._announced.append(failure)
-            announce(entry, console(), failure.sign)
+            self._announced.add(failure.id)
+            announce(entry, console(), failure)
         self.waiting()
 
     def end(self) -> None:

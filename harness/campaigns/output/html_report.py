@@ -19,6 +19,7 @@ from harness.campaigns.output.campaign_json import State, decode_state
 from harness.campaigns.output.fault_table import default_table, fault_table
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
+from harness.campaigns.results.recurrence import Recurrence
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
@@ -88,7 +89,6 @@ def campaign_report(folder: Path) -> Path:
     coverage = state.tried
     short = coverage.short if coverage else None
     long_runs = runs if short is None else [run for run in runs if run.group != SHORT]
-    short_failures = {} if short is None else short.failures
     workloads = coverage.by_workload if coverage and coverage.by_workload else by_workload(long_runs)
 
     limitations = campaign_limitations.limitations(runs, coverage)
@@ -117,7 +117,7 @@ def campaign_report(folder: Path) -> Path:
         limitations=listed_limitations,
         weakly=WEAKLY if is_weak else "",
         code=coverage.code if coverage else None,
-        failures=_failure_rows(runs, folder, short_failures),
+        failures=_failure_rows(runs, folder, state.known),
         known=[(failure.line, _report_link(folder, failure.folder)) for failure in state.known],
         cells=_configuration_rows(runs),
         tried=_coverage_values(coverage) if coverage else None,
@@ -242,23 +242,23 @@ def _configuration_rows(runs: Sequence[Entry]) -> list[tuple[str, str, str, str,
 
 
 def _failure_rows(
-    runs: Sequence[Entry], campaign: Path, short_failures: dict[str, int]
+    runs: Sequence[Entry], campaign: Path, statuses: Sequence[Recurrence]
 ) -> list[dict[str, str]]:
     """Return a table row for each distinct unexpected failure. Safety violations come before those of liveness.
 
-    ``short_failures`` counts a hunt's failed short runs by signature. ``runs`` has only the first few of them.
+    ``statuses`` also count a hunt's failed short runs. ``runs`` has only the first few of them.
     """
     failures = distinct(run for run in runs if run.expect == "valid")
     safety = [failure for failure in failures if not _violates_liveness(failure)]
     liveness = [failure for failure in failures if _violates_liveness(failure)]
-    return [_failure_row(failure, campaign, short_failures) for failure in (*safety, *liveness)]
+    return [_failure_row(failure, campaign, statuses) for failure in (*safety, *liveness)]
 
 
 def _violates_liveness(failure: Distinct) -> bool:
     return failure.runs[0].is_liveness or is_late(failure.identity.sign)
 
 
-def _failure_row(failure: Distinct, campaign: Path, short_failures: dict[str, int]) -> dict[str, str]:
+def _failure_row(failure: Distinct, campaign: Path, statuses: Sequence[Recurrence]) -> dict[str, str]:
     first_run = failure.runs[0]
     signature = failure.identity.sign
     is_worst_of_run = failure.identity == first_run.failures[0]
@@ -270,17 +270,15 @@ def _failure_row(failure: Distinct, campaign: Path, short_failures: dict[str, in
     if not meaning:
         meaning = prose.shorten(first_run.why or signature, MEANING_MAX)
 
-    if signature in short_failures:
-        long_runs = [run for run in failure.runs if run.group != SHORT]
-        run_count = len(long_runs) + short_failures[signature]
-    else:
-        run_count = len(failure.runs)
+    run_count = next(
+        (one.runs for one in statuses if one.id and one.id == failure.identity.id), len(failure.runs)
+    )
 
-    # A run's worst failure and its second one are minimized into different directories.
-    subdirectory = shrunk.FOLDER if is_worst_of_run else shrunk.SECOND
-    minimized = f"{first_run.folder}/{subdirectory}"
+    # Each failure of a run is minimized into a directory of its own.
+    position = first_run.failures.index(failure.identity)
+    minimized = f"{first_run.folder}/{shrunk.directory_name(position)}"
     return {
-        "sign": str(failure.identity),
+        "sign": " ".join(filter(None, (failure.identity.id, signature))),
         "meaning": meaning,
         "runs": prose.count(run_count, "run"),
         "what": f"{first_run.task} under {first_run.faults}",

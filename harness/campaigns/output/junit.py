@@ -37,7 +37,7 @@ def _run_problem(entry: Entry) -> Outcome | None:
     if entry.has_error:
         return Outcome("error", reason, "harness" if entry.failed else "start", text)
     # A run that is meant to fail always passes here. A criterion says whether the failure was caught.
-    if entry.expect == "invalid" or entry.verdict == "valid":
+    if entry.expect == "invalid" or entry.verdict == "valid" or entry.is_accepted:
         return None
     return Outcome("failure", reason, entry.verdict, text)
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from harness.campaigns.results.starvation import Starvation
+from harness.executing.entries.verdict_counts import RunTally
 from harness.executing.entries.workload_totals import WorkloadTotals, add_totals
 from harness.limitations import Limitation
 from splitbrain_io.english import count
@@ -34,14 +35,16 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     """Totals of short runs. They have no journal entries, except for the first failures of each kind.
 
     ``failures`` counts the invalid runs by their worst anomaly, and ``unknowns`` the unknown ones by checker.
+    ``accepted`` counts the invalid runs that had only accepted failures.
     ``telling`` counts the runs in which a fault took effect and a write was acknowledged. ``messages`` counts what
     was sent of each type, ``points`` the faults at each message point, and ``recipes`` the runs of each recipe.
     ``settings`` counts the runs in which each of the protocol's settings differed from its default.
-    ``examples`` has, for each of the ``failures``, the seed and the explanation of its first run.
+    ``examples`` has, for the key of each failure, the seed and the explanation of its first run.
     """
 
     valid: int = 0
     failures: dict[str, int] = {}
+    accepted: int = 0
     unknowns: dict[str, Reason] = {}
     telling: int = 0
     operations: int = 0
@@ -75,8 +78,11 @@ class ShortRuns(msgspec.Struct, kw_only=True):
 
     @property
     def verdicts(self) -> str:
-        counts = f"{self.valid:,} valid, {self.invalid:,} invalid, {self.unknown:,} unknown"
-        return f"{count(self.runs, 'short run')}: {counts}"
+        return f"{count(self.runs, 'short run')}: {self.tally}"
+
+    @property
+    def tally(self) -> RunTally:
+        return RunTally(self.valid, self.invalid - self.accepted, self.unknown, accepted=self.accepted)
 
     @property
     def untried(self) -> dict[str, list[str]]:

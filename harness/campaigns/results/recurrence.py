@@ -1,44 +1,92 @@
-"""The status of a failure compared with earlier campaigns: new, recurring or gone."""
+"""The status of a failure in one campaign, compared with what was known before."""
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Iterable
+from typing import Literal, get_args
 
 import msgspec
 
+from splitbrain_io.english import count
+
+Status = Literal["new", "returned", "again", "accepted", "untried", "gone"]
+"""A failure that was fixed has ``returned``, and an open one occurs ``again``. If no run showed a known failure, its
+reproducer could not tell (``untried``) or has passed (``gone``).
+"""
+ORDER: tuple[Status, ...] = get_args(Status)
+"""Failures are listed in this order."""
+WORDS: dict[Status, str] = {
+    "new": "new failure",
+    "returned": "regression",
+    "again": "open failure",
+    "accepted": "accepted failure",
+    "untried": "could not be retried",
+    "gone": "not reproduced",
+}
+
 
 class Recurrence(msgspec.Struct, kw_only=True):
-    """The status of one kind of failure in this campaign.
+    """The status of one failure. Earlier releases stored no ``id`` and no numbers of runs."""
 
-    ``state`` is ``again`` (known and reproduced), ``gone`` (known, not reproduced), ``new``, or ``untried`` (its
-    reproducer could not run). ``since`` is when it was first seen or, for ``gone``, when it stopped reproducing.
-    ``counts`` is whether it can fail the campaign.
-    """
-
-    state: Literal["again", "gone", "new", "untried"]
+    state: Status
+    id: str = ""
     sign: str
     """This is the failure's signature, as ``checker:anomaly``."""
+    description: str = ""
+    """This is the failure's title."""
     system: str
     workload: str
     since: str = ""
+    """It was first seen at this time or, if it is ``gone``, stopped reproducing."""
     counts: bool = True
+    """It can fail the campaign."""
     folder: str = ""
     """The run in this directory, which is relative to the campaign's, shows the failure."""
-    name: str = ""
-    """A known failure has this name in the store. A new one is named only if a known one's rerun showed it."""
-    description: str = ""
-    """This is the signature together with what else tells the failure from others, such as its error."""
+    runs: int = 0
+    of_runs: int = 0
+    """It showed in ``runs`` of this many runs of its system, without the reruns of known failures."""
+    because: str = ""
+    """It was accepted for this reason."""
+    is_fixed: bool = False
+
+    @property
+    def is_failing(self) -> bool:
+        return self.counts and self.state in ("new", "returned", "again")
+
+    @property
+    def is_only_in_reruns(self) -> bool:
+        return not self.runs
 
     @property
     def line(self) -> str:
-        """A status such as ``new: linearizability:nonlinearizable (raft, register)``."""
-        words = {
-            "again": f"recurred, known since {self.since}",
-            "gone": "not reproduced",
-            "new": "new",
-            "untried": "could not be retried",
-        }[self.state]
-        line = f"{words}: {self.description or self.sign} ({self.system}, {self.workload})"
+        """A status such as ``new failure 3cc89c3, in 2 of 40 runs: Lost write``."""
+        if self.state in ("untried", "gone"):
+            return f"{WORDS[self.state]}: {self.id} {self.description or self.sign}".replace(":  ", ": ")
+        line = f"{WORDS[self.state]} {self.id}".strip()
+        if self.runs:
+            line += f", in {self.runs:,} of {count(self.of_runs, 'run')}"
+        line += f": {self.description or self.sign}"
         if not self.counts:
             line += "; not counted, because this campaign does not require that configuration to pass"
         return line
+
+
+def accepted_line(statuses: Iterable[Recurrence]) -> str:
+    """Name the accepted failures that occurred in one line; "" if there are none."""
+    named = [
+        f"{one.id} ({one.because}) in {count(one.runs, 'run')}" if one.runs else f"{one.id} ({one.because})"
+        for one in statuses
+        if one.state == "accepted"
+    ]
+    return f"accepted: {', '.join(named)}" if named else ""
+
+
+def failing_counts(statuses: Iterable[Recurrence]) -> str:
+    """Count the failures that fail a campaign, as in ``2 new, 1 regression``."""
+    states = [one.state for one in statuses if one.is_failing]
+    counts = {
+        "new": f"{states.count('new')} new",
+        "returned": count(states.count("returned"), "regression"),
+        "again": f"{states.count('again')} open",
+    }
+    return ", ".join(text for state, text in counts.items() if state in states)

@@ -104,7 +104,7 @@ class Entry(msgspec.Struct, kw_only=True):
     sign: str = ""
     """This is the signature of the worst anomaly."""
     identities: list[Identity] = []
-    """A run on a real cluster showed these unrelated failures, worst first. ``failures`` works for every run."""
+    """The run showed these failures, worst first. ``failures`` also works for the entries of earlier releases."""
     meaning: str = ""
     """This says in words what the worst anomaly means. Entries of early releases lack it."""
     is_liveness: bool = False
@@ -198,8 +198,13 @@ class Entry(msgspec.Struct, kw_only=True):
     def standing(self) -> Standing:
         """The run's verdict or, if it is meant to fail, whether it did (``expected``) or not (``missed``)."""
         if self.expect == "valid":
-            return self.verdict
+            return "accepted" if self.is_accepted else self.verdict
         return "expected" if self.caught else "missed"
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the run is invalid, but has only failures that the project has accepted."""
+        return self.verdict == "invalid" and all(failure.is_accepted for failure in self.failures)
 
     @property
     def needs_no_fault(self) -> bool:
@@ -217,7 +222,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def failures(self) -> list[Identity]:
-        """The failures of an invalid run. Those of simulated runs and of earlier releases have only a signature."""
+        """The failures of an invalid run. Those of earlier releases may have only a signature."""
         if self.verdict != "invalid":
             return []
         return self.identities or [Identity(self.sign)]

@@ -13,7 +13,7 @@ from checkers.runs import antithesis
 from harness.diagnosis import declared
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import opening_of
-from harness.diagnosis.identity import identities
+from harness.diagnosis.identity import stored_identities
 from harness.diagnosis.repeated_lines import logged_errors
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import is_late, signatures, timing_signatures, worst_first
@@ -26,7 +26,7 @@ from harness.executing.entries.journal_entry import (
     outage_fraction,
     recovery_s,
 )
-from harness.executing.entries.starved_failures import add_outages, separate_failures
+from harness.executing.entries.starved_failures import add_outages, without_starved
 from harness.executing.entries.workload_totals import CheckedScope
 from harness.planning import long_fault
 from harness.planning.plan import looked_up
@@ -43,7 +43,7 @@ def fill_entry(entry: Entry, spec: RunSpec, outcome: Outcome, directory: Path) -
     entry.verdict = outcome.verdict
     entry.why = why(results, outcome.verdict).lstrip()
     if outcome.verdict == "invalid":
-        _add_failure(entry, spec, results, directory)
+        _add_failure(entry, spec, outcome, directory)
     elif outcome.verdict == "unknown":
         entry.anomalies = _signatures_in(results)
         entry.undecided = next((result.checker for result in results if result.verdict == "unknown"), "")
@@ -73,8 +73,9 @@ def _conditional_signatures(results: Sequence[Result]) -> list[str]:
     return [signature for signature, assumption in assumptions.items() if assumption]
 
 
-def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directory: Path) -> None:
+def _add_failure(entry: Entry, spec: RunSpec, outcome: Outcome, directory: Path) -> None:
     """Describe the failure of an invalid run."""
+    results = outcome.results
     # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
     entry.anomalies = _signatures_in([result for result in results if result.verdict == "invalid"])
     entry.sign = next(iter(signatures(results)), "")  # The worst comes first.
@@ -87,8 +88,8 @@ def _add_failure(entry: Entry, spec: RunSpec, results: Sequence[Result], directo
     diagnosis = "" if spec.simulated else opening_of(directory)
     entry.why = f"{diagnosis} {entry.why}".lstrip()
     entry.meaning = diagnosis.rstrip(".") or declared.of_signature(entry.sign, results).meaning
+    entry.identities = without_starved(stored_identities(results, outcome.summary), entry, spec)
     if not spec.simulated:
-        entry.identities = separate_failures(identities(results), entry, spec)
         add_outages(entry, results)
 
     expected_signatures = entry.wanted

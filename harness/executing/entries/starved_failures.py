@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
+from functools import partial
+from itertools import filterfalse
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from checkers.result import Result
 from checkers.runs.assertions import anomaly_type
@@ -97,18 +101,19 @@ def add_outages(entry: Entry, results: Sequence[Result]) -> None:
     entry.other_recovery_s = round(recovery_s(results, outside=periods) or 0.0, 3)
 
 
-def separate_failures(failures: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
-    """Return a run's worst failure, then its others, except those that the worst or a lack of CPU may explain."""
-    if not failures:
-        return []
+def without_starved(failures: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
+    """Return a run's failures. Beside the worst, leave out the anomalies that a lack of CPU may explain.
+
+    They would need a rerun to be confirmed, and a run with a worse failure gets none.
+    """
+    if not failures or not _is_starved(entry):
+        return list(failures)
+    doubted_checks = spec.eventually if entry.use and is_overloaded(entry.use) else ()
+    is_slow = partial(is_timing, eventually=doubted_checks, recorded=entry.timing)
     worst, *others = failures
-    if is_timing(worst.sign, spec.eventually, entry.timing):
-        # Any outage also fails an ``eventually`` check, so the others may be mere consequences.
-        return [worst]
-    if _is_starved(entry):
-        # Mere timeouts would need a rerun to be confirmed, and a run with a worse failure gets none.
-        others = [failure for failure in others if failure.has_cause]
-    return [worst, *others]
+    if not is_slow(worst.sign):
+        worst = replace(worst, also=tuple(filterfalse(is_slow, worst.also)))
+    return [worst, *(failure for failure in others if failure.has_cause or not is_slow(failure.sign))]
 
 
 def is_spoiled(entry: Entry, spec: RunSpec) -> bool:

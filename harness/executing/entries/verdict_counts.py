@@ -6,11 +6,14 @@ from typing import Literal
 
 import msgspec
 
-Standing = Literal["valid", "invalid", "unknown", "expected", "missed"]
-"""A run that should pass is counted by its verdict. One that should fail is ``expected`` or ``missed``."""
+Standing = Literal["valid", "invalid", "accepted", "unknown", "expected", "missed"]
+"""A run that should pass is counted by its verdict, unless all its failures are ``accepted``. One that should fail is
+``expected`` or ``missed``.
+"""
 LABELS: dict[Standing, str] = {
     "valid": "valid",
     "invalid": "invalid",
+    "accepted": "with accepted failures",
     "unknown": "unknown",
     "expected": "failed as expected",
     "missed": "without the expected failure",
@@ -28,6 +31,7 @@ class RunTally(msgspec.Struct):
     unknown: int = 0
     expected: int = 0
     missed: int = 0
+    accepted: int = 0
 
     def add(self, name: Standing, runs: int = 1) -> None:
         setattr(self, name, self._count(name) + runs)

@@ -9,11 +9,11 @@ from pathlib import Path
 import msgspec
 
 from checkers.errors import is_timeout
+from checkers.runs.crash_causes import gist
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.findings import Findings, findings, of_secondary_failure, of_smallest
 from harness.diagnosis.headline import Headline, headline
-from harness.diagnosis.identity import checksum
 from harness.errors import UsageError
 from harness.gating.answers import Finding
 from harness.storage import run_reader
@@ -103,10 +103,10 @@ def _cause_id(case: Case, analysis: Findings) -> str:
     worst = analysis.incidents[0]
     node_exit = analysis.exit
     if node_exit is not None and node_exit.error and worst.is_of_service:
-        return checksum(node_exit.error)
+        return gist(node_exit.error)
     client_error = worst.facts.error
     if node_exit is None and worst.is_outage and client_error and not is_timeout(client_error):
-        return checksum(client_error)
+        return gist(client_error)
     return f"{case.directory}:{worst.checker}:{worst.type}"
 
 

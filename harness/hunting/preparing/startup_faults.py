@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from harness.campaigns.failures.known_failures import families
+from harness.campaigns.failures.reruns import families
 from harness.executing.jobs import JobError
 from harness.executing.planned_run import Planned
 from harness.planning.spec import RunSpec

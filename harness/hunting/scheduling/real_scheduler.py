@@ -17,7 +17,7 @@ from statistics import median
 from msgspec.structs import replace
 
 from checkers.history import read
-from harness.campaigns.failures.known_failures import families
+from harness.campaigns.failures.reruns import families
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.executing.admission import RECENT, saturates
 from harness.executing.entries.journal_entry import Entry

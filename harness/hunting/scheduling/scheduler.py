@@ -20,15 +20,18 @@ from msgspec.structs import replace
 
 from harness.campaigns.calibration.observed_failures import ObservedFailure
 from harness.campaigns.criteria.pass_criteria import Gate
-from harness.campaigns.failures.known_failures import families, settings
+from harness.campaigns.failures.campaign_failures import CampaignFailures
+from harness.campaigns.failures.reruns import families, settings
 from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.results.starvation import LoadAccount
 from harness.campaigns.scheduling.work_source import Summary, WorkSource
+from harness.diagnosis.identity import Identity
 from harness.executing.admission import SideBySide, most_clusters
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.starved_failures import is_spoiled
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
+from harness.failures.known import Known
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparing.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipes.recipe import Generated
@@ -75,8 +78,8 @@ class Goal(msgspec.Struct, frozen=True):
 
     base: str | None = None
     """If this is set, short runs are directed at the code that has changed since this version."""
-    is_wanted: Callable[[RunSpec, str], bool] = lambda _spec, _signature: True
-    """This says whether the hunt looks for a failure, given its run and its signature."""
+    is_wanted: Callable[[RunSpec, Identity], bool] = lambda _spec, failure: not failure.is_accepted
+    """This says whether the hunt looks for a failure of this run."""
     stops: Callable[[Job | Batch, object], bool] = lambda _job, _result: False
     """This receives the result of every run and of every batch, and says whether to generate no more runs."""
     may_saturate: Callable[[], bool] = lambda: True
@@ -109,6 +112,8 @@ class Scheduler(WorkSource, ABC):
         self.retries = Retries()
         self.short = ShortRuns()
         """These are the totals of the short runs, which only the simulator has."""
+        self.failures = CampaignFailures(Known())
+        """The hunt's runner replaces this with its own."""
         self.directory = Path()
         """Once the hunt has started, it keeps its files in this directory."""
         self.long_ended = 0
@@ -209,11 +214,14 @@ class Scheduler(WorkSource, ABC):
         if is_long_run:
             self.long_ended += 1
             self._long_s += entry.elapsed_s
-            if any(self._goal.is_wanted(job.spec, failure.sign) for failure in entry.failures):
+            if self._is_wanted(job.spec, entry.failures):
                 self.has_failed = True
         if self._goal.stops(job, entry):
             self._is_stopped = True
         return True
+
+    def _is_wanted(self, spec: RunSpec, failures: Iterable[Identity]) -> bool:
+        return any(self._goal.is_wanted(spec, failure) for failure in failures)
 
     def _settle_retry(self, job: Job, entry: Entry) -> bool:
         """Settle the observed failure that a run has retried, if any, and return whether the run counts.
@@ -290,7 +298,7 @@ class Scheduler(WorkSource, ABC):
         tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.space.excluded | self._prepared.skipped
         tried.unconfirmed = self._unconfirmed_failures(runs)
-        stopped_at_failure = self._bounds.first and any(run.verdict == "invalid" for run in runs)
+        stopped_at_failure = self._bounds.first and any(run.standing == "invalid" for run in runs)
         if not stopped_at_failure:
             tried.limitations = [*self._undone(runs), *tried.limitations]
         if self.is_interrupted:
@@ -305,7 +313,7 @@ class Scheduler(WorkSource, ABC):
 
     def _unconfirmed_failures(self, runs: list[Entry]) -> list[str]:
         """Describe each possible failure that the hunt could neither confirm nor rule out."""
-        stopped_at_first = self._bounds.first and any(run.verdict == "invalid" for run in runs)
+        stopped_at_first = self._bounds.first and any(run.standing == "invalid" for run in runs)
         remedy = "omit --first" if stopped_at_first else "allow more --minutes"
         not_retried = self.retries.unconfirmed(remedy)
         starved = [run for run in runs if run.undecided == "starved"]

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
+from harness.diagnosis.identity import Identity
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job
 from harness.executing.planned_run import Planned
@@ -56,6 +57,8 @@ LAST_BATCH_S = 30
 """A batch that begins with less time left may be the last, so it measures coverage if no batch has."""
 REPEATED_PER_KIND = 3
 """This many failed short runs of each kind are repeated with files. The others are only counted."""
+BROKEN = Identity("")
+"""This stands for the failure of a short run in which the harness raised an error."""
 UNLIMITED_JOBS = 1 << 30
 """This stands for the number of jobs in a hunt whose long runs are not limited in number."""
 
@@ -83,7 +86,7 @@ class SimulatedScheduler(Scheduler):
         self._batches = 0
         self._first_coverage_batch = FIRST_COVERAGE_BATCH
         self._short_failures: Counter[tuple[str, bool]] = Counter()
-        """This counts the failed short runs by their signature, and by whether the hunt looks for them."""
+        """This counts the failed short runs by the ids of their failures, and by whether the hunt looks for them."""
         self._arcs: code_coverage.Arcs = {}
         """This maps each source file to the (from, to) pairs of lines that short runs have executed."""
         self._measured = 0
@@ -204,13 +207,14 @@ class SimulatedScheduler(Scheduler):
     def batch_ended(self, batch: Batch, result: object) -> None:
         assert isinstance(result, execute_short_runs.Made)
         self.short.add(result.totals)
+        self.failures.count_short_runs(result.totals.runs)
         self._short_s += result.elapsed_s
         self._measured += result.measured
         self._differing_seeds |= result.differing
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
-        for run, signature in result.failed:
-            self.short_run_failed(run, signature)
+        for run, failures in result.failed:
+            self.short_run_failed(run, failures)
         if self._goal.stops(batch, result):
             self._is_stopped = True
         self.progress.counted(self.short)
@@ -218,14 +222,18 @@ class SimulatedScheduler(Scheduler):
         if remaining_seeds:
             self._waiting_series.append((remaining_seeds, result.corpus))
 
-    def short_run_failed(self, run: Generated, signature: str) -> None:
-        """Queue a failed short run to be repeated with files, unless enough of its kind have been."""
-        is_wanted = self._goal.is_wanted(run.spec, signature)
+    def short_run_failed(self, run: Generated, failures: Sequence[Identity]) -> None:
+        """Count a failed short run, and queue it to be repeated with files unless enough of its kind have been."""
+        failures = self.failures.add_short_run(run.spec, failures)
+        is_accepted = bool(failures) and all(failure.is_accepted for failure in failures)
+        self.short.accepted += is_accepted
+        is_wanted = self._is_wanted(run.spec, failures or [BROKEN])
         if is_wanted:
             self.has_failed = True
-        self._short_failures[signature, is_wanted] += 1
-        repeated_max = 1 if self._bounds.first else REPEATED_PER_KIND
-        if self._short_failures[signature, is_wanted] <= repeated_max:
+        kinds = [(failure.id, is_wanted) for failure in failures or [BROKEN]]
+        self._short_failures.update(kinds)
+        repeated_max = 1 if self._bounds.first or is_accepted else REPEATED_PER_KIND
+        if any(self._short_failures[kind] <= repeated_max for kind in kinds):
             self._mandatory_runs.append(self._planned(run, SHORT))
 
     def _is_first_pass_over(self) -> bool:

@@ -14,8 +14,8 @@ from checkers.faults import PHASE, faults
 from checkers.history import Op
 from checkers.result import Result
 from harness.campaigns.results.hunt_coverage import Reason, ShortRuns, add_counts
+from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import why
-from harness.diagnosis.severity import signatures
 from harness.executing.entries.workload_totals import CheckedScope, WorkloadTotals, add_totals
 from harness.executing.planned_run import Limits
 from harness.executing.time_and_memory_limits import SpentError, within
@@ -42,16 +42,14 @@ from nemeses.types import request, step
 LIMITS = Limits(real_s=60)
 ABORTED = "limits"
 """in place of a checker that could not decide: the run exceeded ``LIMITS``"""
-BROKEN = ""
-"""in place of an anomaly: the harness raised an error"""
 
 
 class Made(msgspec.Struct):
-    """The result of a batch. ``failed`` has pairs of a run and its worst anomaly, as ``checker:type``."""
+    """The result of a batch. ``failed`` has pairs of a run and its failures; none after an internal error."""
 
     totals: ShortRuns
     corpus: Corpus
-    failed: list[tuple[Generated, str]] = []
+    failed: list[tuple[Generated, list[Identity]]] = []
     arcs: code_coverage.Arcs = {}
     elapsed_s: float = 0.0
     measured: int = 0
@@ -109,23 +107,22 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
         if base is not None:
             compares = is_compared(made.corpus, draws, is_focused=draft.origin is not None)
             collector = FeatureCollector(run.spec, draft.origin or run.origin, base if compares else None)
-        signature = _explored(run.spec, made, draws, collector)
+        if failures := _explored(run.spec, made, draws, collector):
+            made.failed.append((run, failures))
     except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
-        signature = BROKEN
-    if signature is not None:
-        made.failed.append((run, signature))
+        made.failed.append((run, []))
     add_counts(made.totals.recipes, {run.recipe: 1})
     add_counts(made.totals.settings, varied_settings(draft.space, run.spec))
 
 
-def _explored(spec: RunSpec, made: Made, draws: Stream, collector: FeatureCollector | None) -> str | None:
-    """Execute a short run, and add what it showed to the corpus. Return its worst anomaly."""
+def _explored(spec: RunSpec, made: Made, draws: Stream, collector: FeatureCollector | None) -> list[Identity]:
+    """Execute a short run, and add what it showed to the corpus. Return its failures."""
     planned = make_plan(spec)
     recording = Recording(planned, None)
     kinds: list[type] = []
     planned.on_message = lambda _time, _node, message: kinds.append(type(message))
     planned.on_step = None if collector is None else collector.step
-    signature = _counted(planned, recording, made.totals)
+    failures = _counted(planned, recording, made.totals)
     sent = Counter({tag_of(kind): count for kind, count in Counter(kinds).items()})
     if rounds_of(spec) is None:  # time jumps in rounds, so they say nothing about the rates of messages
         made.corpus.sent += sent
@@ -136,10 +133,10 @@ def _explored(spec: RunSpec, made: Made, draws: Stream, collector: FeatureCollec
     add_counts(made.totals.points, Counter(_points(recording.history)))
     if collector is not None and collector.differs:
         made.differing.add(spec.seed)
-    if collector is not None and signature is None:
+    if collector is not None and not failures:
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
         collector.add_to(made.corpus, origin_ns, draws)
-    return signature
+    return failures
 
 
 def _points(history: Sequence[Op]) -> Iterator[str]:
@@ -150,15 +147,15 @@ def _points(history: Sequence[Op]) -> Iterator[str]:
             yield from (f"{name} {s['message']}" for s in fault.evidence.get("strikes", ()) if "message" in s)
 
 
-def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | None:
-    """Execute a short run and add it to ``totals``. Return its worst anomaly if it is invalid."""
+def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> list[Identity]:
+    """Execute a short run and add it to ``totals``. Return its failures."""
     spec = planned.spec
     try:
         with within(LIMITS):
             results = recording.make_and_check(None)
     except SpentError as e:
         totals.count_unknown(ABORTED, Reason(1, spec.seed, str(e)))
-        return None
+        return []
     history, reads = recording.history, planned.workload.reads
     struck = {
         shape: counts["bit"] for shape, counts in effect_counts(results, "shapes").items() if counts["bit"]
@@ -170,7 +167,8 @@ def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | No
     totals.operations += operations
     totals.leader_changes += recording.leader_changes
     totals.telling += disturbed and wrote
-    signature = next(iter(signatures(results)), None)
+    failures = recording.failures(results)
+    signature = failures[0].sign if failures else None
     doubt = _doubt([r for r in results if r.checker in planned.checkers], disturbed=disturbed, wrote=wrote)
     ok = sum(op.type == "ok" for op in history)
     run = WorkloadTotals.of_run(
@@ -179,14 +177,14 @@ def _counted(planned: Plan, recording: Recording, totals: ShortRuns) -> str | No
     add_totals(totals.by_workload, {spec.workload: run})
     if signature is not None:
         add_counts(totals.failures, {signature: 1})
-        totals.examples.setdefault(signature, f"seed {spec.seed}: {why(results, 'invalid').strip()}")
+        totals.examples.setdefault(failures[0].key, f"seed {spec.seed}: {why(results, 'invalid').strip()}")
     elif doubt is not None:
         totals.count_unknown(doubt[0], Reason(1, spec.seed, doubt[1]))
-        return None
+        return []
     else:
         totals.valid += 1
     add_counts(totals.workloads, {spec.workload: 1})
-    return signature
+    return failures
 
 
 def _doubt(results: Sequence[Result], *, disturbed: bool, wrote: bool) -> tuple[str, str] | None:

@@ -1,6 +1,7 @@
 """Which failures of real systems count as one, in summaries, among known failures and in shrinking."""
 
 from collections import defaultdict
+from itertools import permutations
 from types import SimpleNamespace
 
 import msgspec
@@ -9,28 +10,22 @@ import pytest
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
-from harness.campaigns.criteria.pass_criteria import Gate, judge
+from checkers.runs import assertions
+from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.failures.distinct_failures import distinct, first_unseen, is_example
-from harness.campaigns.failures.known_failures import (
-    Known,
-    KnownFailure,
-    first_of_each_kind,
-    of_systems,
-    recurrences,
-    remember,
-)
-from harness.diagnosis.identity import TEXT_MAX, Identity, identities
+from harness.diagnosis.identity import TEXT_MAX, identities
 from harness.executing.entries.run_entry import fill_entry
 from harness.executing.entries.starved_failures import (
     add_outages,
     is_doubtful,
     outlasts_slowdown,
-    separate_failures,
+    without_starved,
 )
+from harness.failures.known import Known
 from harness.planning.spec import RunSpec
 from harness.running.recording.resource_use import Use
 from harness.running.verdict.durability_hints import with_durability_assumptions
-from harness.shrinking.same_failure import SameFailure
+from harness.shrinking.other_failures import OtherFailures, other_failures
 from harness.shrinking.search import shrunk_directory
 from harness.storage.store import Store
 from harness.systems.port import STATEMENT
@@ -51,6 +46,20 @@ def crash(why):
 
 def cycles(*types, checker="list-append"):
     return Result("invalid", checker, [Anomaly(name, data={"txns": [[0, 1]]}) for name in types])
+
+
+def broken(name, at=1, **data):
+    anomaly = Anomaly("invariant-violated", [], [at], data={"invariant": name, **data})
+    return Result("invalid", "invariants", [anomaly])
+
+
+def check(name, source, message=""):
+    anomaly = assertions.failed(name, "it failed", assertions.Failure(message, source=source))
+    return Result("invalid", "assertions", [anomaly])
+
+
+def examples(runs):
+    return [failure.example for failure in distinct(runs)]
 
 
 def failed(*results, **fields):
@@ -78,14 +87,23 @@ def stored(directory, *results):
         ([[crash("bad log"), outage("refused")], [crash("bad log")]], 1),
         ([[crash("bad log"), outage("refused")], [crash("no memory"), outage("refused")]], 2),
         ([[LOST, outage("bad page")]], 2),
+        ([[outage("disk full")], [outage("")], [outage("bad checksum")]], 3),
         ([[LOST, Result("invalid", "convergence", [Anomaly("diverged")])]], 1),
         ([[cycles("G-single")], [cycles("G2-item")], [cycles("internal", "G-single", "G2-item")]], 1),
         ([[cycles("G2-item")], [cycles("G2-item", checker="rw-register")]], 1),
-        ([[cycles("G1a")], [cycles("G2-item")]], 2),
+        ([[LOST, outage("timeout")]], 1),
+        ([[crash("bad log"), crash("no memory")]], 2),
+        ([[broken("first")], [broken("second")]], 2),
+        ([[broken("first"), broken("second", at=2), LOST], [broken("first")]], 1),
+        ([[broken("State", cause="OneVote")], [broken("State", cause="QuorumKept")]], 2),
+        ([[check("paid", "assert a"), check("kept", "assert a")]], 2),
+        ([[check("paid", "assert a")], [check("paid", "assert b")]], 2),
+        ([[check("paid", "assert a", "of 7")], [check("paid", "assert a", "of x")]], 1),
     ],
 )
 def test_each_bug_is_one_failure(runs, failures):
-    assert len(distinct(failed(*results) for results in runs)) == failures
+    for order in permutations(runs):
+        assert len(distinct(failed(*results) for results in order)) == failures
 
 
 def unreadable(depth, reason="footer [of a long type] lacks its magic bytes"):
@@ -100,81 +118,21 @@ def test_the_length_of_a_path_neither_splits_nor_merges_failures():
     assert [len(one.runs) for one in distinct(failed(outage(error)) for error in errors)] == [len(DEPTHS)] * 2
 
 
-@pytest.mark.parametrize("field", ["error", "crash"])
-def test_a_text_that_was_stored_cut_matches_the_whole_one(field):
-    def stored_with(text):
-        return Identity("a:b", **{field: text[:TEXT_MAX]})
-
-    for depth in DEPTHS:
-        known = stored_with(unreadable(depth))
-        assert known.matches(stored_with(unreadable(1)))
-        assert stored_with(unreadable(1)).matches(known)
-        assert not known.matches(stored_with("cannot lock"))
-    assert not stored_with("cannot open").matches(stored_with(unreadable(1)))
-
-
-def test_the_name_of_a_crash_with_a_long_path_stays_as_accepted():
-    assert (
-        identities([crash(unreadable(TEXT_MAX))])[0].name
-        == Identity("startup:panic", crash="cannot open").name
-    )
-
-
-RECORD = "cca53b0fc78d252d2b639f318b140197a48a4380 198.18.80.5:6379,,tls-port=0,shard-id=3ded1ef456 replica"
-
-
-def torn(length, reason="corrupted config", after="at load.c:1043"):
-    return f'{reason} "{RECORD[:length]}" {after}'
-
-
-@pytest.mark.parametrize("padding", [0, TEXT_MAX - 90])
-def test_the_data_that_a_crash_quotes_does_not_split_it(padding):
-    reasons = [f"{'.' * padding} {reason}" for reason in ("corrupted config", "duplicate entry")]
-    runs = [failed(crash(torn(length, reason))) for reason in reasons for length in range(4, len(RECORD))]
-    assert [len(one.runs) for one in distinct(runs)] == [len(runs) // 2] * 2
-
-
-@pytest.mark.parametrize(
-    ("one", "other", "is_same"),
-    [
-        (torn(60), torn(90), True),
-        (torn(60), torn(60, after="at save.c:12"), False),
-        ('stopped by "disk full"', 'stopped by "bad checksum"', False),
-        ('assertion "len < 65536" failed', 'assertion "cap < 65536" failed', False),
-        ('fatal err="198.18.80.5:6379: EOF"', 'fatal err="198.18.80.5:6379: reset"', False),
-        ('{"error": "198.18.80.5:6379: EOF"}', '{"error": "198.18.80.5:6379: reset"}', False),
-        ('a="at " bad 1234567890123 "b"', 'a="at " lost 1234567890123 "b"', False),
-    ],
-)
-def test_a_quoted_reason_tells_crashes_apart(one, other, is_same):
-    first, second = (Identity("startup:panic", crash=text) for text in (one, other))
-    assert first.matches(second) == is_same
-    assert (first.name == second.name) == is_same
-
-
-def test_a_quotation_matches_whatever_the_length_of_its_numbers():
-    short, long = (Identity("a:b", crash=f'bad record "offset {number}"') for number in (7, 10**15))
-    assert short.matches(long)
-
-
-def test_a_crash_that_quotes_data_keeps_its_accepted_name():
-    failure = Identity("startup:panic", crash=torn(70))
-    accepted = "startup:panic:04ccb17c"
-    assert failure.name_in({accepted}) == accepted
-    assert failure.name_in({"startup:panic:00000000"}) == failure.name != accepted
-    assert Identity("startup:crash", crash=torn(70)).name_in({failure.name}) == failure.name
-
-
-def test_another_error_with_the_same_anomaly_is_unseen():
-    seen = failed(LOST, outage("bad page 1")).failures
-    assert first_unseen(failed(LOST, outage("bad page 2")), seen) is None
-    assert first_unseen(failed(LOST, outage("locked")), seen).error == "locked"
+def test_a_failure_is_announced_once():
+    run = failed(LOST, outage("bad page"))
+    run.identities = Known().identified("etcd", run.failures)
+    first, second = run.failures
+    assert [first_unseen(run, seen) for seen in ([], [first.id], [first.id, second.id])] == [
+        first,
+        second,
+        None,
+    ]
 
 
 def test_a_second_failure_is_shown_by_a_run_of_its_own_if_there_is_one():
     both, alone = failed(LOST, outage("bad page")), failed(outage("bad page"), number=1)
-    assert [run.sign for run in first_of_each_kind([both])] == [both.sign, alone.sign]
-    assert [run.number for run in first_of_each_kind([both, alone])] == [0, 1]
+    assert [run.sign for run in examples([both])] == [both.sign, alone.sign]
+    assert [run.number for run in examples([both, alone])] == [0, 1]
 
 
 def outage_after(fault, number, directory):
@@ -192,58 +150,33 @@ def outage_after(fault, number, directory):
 )
 def test_the_example_needs_no_weaker_promise_if_any_run_does_not(tmp_path, faults, example):
     runs = [outage_after(fault, number, tmp_path) for number, fault in enumerate(faults)]
-    assert [run.number for run in first_of_each_kind(runs)] == [example]
+    assert [run.number for run in examples(runs)] == [example]
     assert len(distinct(runs)[0].runs) == len(runs)
     assert is_example(runs[example], runs[:example])
     assert not is_example(runs[-1], runs[:-1])
 
 
 @pytest.mark.parametrize(
-    ("error", "starved_s", "failures"), [("timeout", 9, 1), ("timeout", 0, 2), ("bad", 9, 2)]
+    ("error", "starved_s", "signs"), [("timeout", 9, [1]), ("timeout", 0, [2]), ("bad", 9, [1, 1])]
 )
-def test_timeouts_under_starvation_are_no_second_failure(error, starved_s, failures):
+def test_timeouts_under_starvation_are_no_part_of_another_failure(error, starved_s, signs):
     run = failed(LOST, outage(error), use=Use(10, 1, 1, starved_s=starved_s))
-    assert len(separate_failures(run.identities, run, RunSpec())) == failures
+    assert [len(one.signs) for one in without_starved(run.identities, run, RunSpec())] == signs
 
 
-@pytest.mark.parametrize(
-    ("error", "states"), [("bad page 1", ["again"]), ("locked", ["untried", "new"]), (None, ["again"])]
-)
-def test_a_known_failure_matches_by_its_error_if_it_was_stored_with_one(error, states):
-    fields = {"format": 1, "sign": "progress:quorum-unavailable", "found": "then"}
-    fields |= {"identity": identities([outage(error)])[0]} if error else {}
-    known = KnownFailure(
-        name="one", known=msgspec.json.decode(msgspec.json.encode(fields), type=Known), spec=RunSpec()
-    )
-    found = recurrences([known], [], [failed(outage("bad page 2"))], lambda _: True, "now")
-    assert [one.state for one in found] == states
-
-
-@pytest.mark.parametrize(("error", "states"), [("bad page 2", ["again"]), ("locked", ["untried", "new"])])
-def test_another_failure_in_the_replay_of_a_known_one_is_new_and_fails(error, states):
-    [identity] = identities([outage("bad page 1")])
-    known = KnownFailure(
-        name="one", known=Known(sign=identity.sign, found="", identity=identity), spec=RunSpec()
-    )
-    attempt = failed(outage(error), cell=-1, caught=True, folder="known/01")
-    found = recurrences([known], [attempt], [], lambda _: True, "now")
-    assert [one.state for one in found] == states
-    assert judge(Gate(), [entry(verdict="valid")], [], 0, found).code == 1
-
-
-def test_shrinking_keeps_its_failure_and_reports_another_once(tmp_path):
+def test_shrinking_keeps_another_failure_once(tmp_path):
     results = LOST, outage("bad page 1")
     original = stored(tmp_path / "run", *results)
-    first, second = identities(results)
-    assert [shrunk_directory(original, one).name for one in (first, second)] == ["shrunk", "shrunk-2"]
-    same = SameFailure(original, second)
-    assert same.confirmed([second.sign], stored(tmp_path / "a", outage("bad page 2"))) == [second.sign]
-    assert same.confirmed([], stored(tmp_path / "b", LOST)) == []
-    for name in "cd":
-        assert same.confirmed([second.sign], stored(tmp_path / name, outage("stuck"))) == []
-    [other] = same.others
-    assert "stuck" in other.description
-    assert "stuck" in (original / other.directory / "results.json").read_text()
+    assert [shrunk_directory(original, one).name for one in identities(results)] == ["shrunk", "shrunk-2"]
+    others = OtherFailures(original)
+    for name, result in zip(
+        "abcd", (outage("bad page 2"), LOST, outage("stuck"), outage("stuck")), strict=True
+    ):
+        others.look_at(stored(tmp_path / name, result))
+    [(directory, failure)] = other_failures(original)
+    assert [one.directory for one in others.kept] == [directory.name]
+    assert failure.error == "stuck"
+    assert "stuck" in (directory / "results.json").read_text()
 
 
 @pytest.mark.parametrize(
@@ -321,7 +254,13 @@ def test_another_failure_that_shrinking_meets_becomes_known(tmp_path):
         (directory / "run.yaml").write_bytes(msgspec.yaml.encode(RunSpec(seed=seed)))
         (directory / "schedule.yaml").write_text("format: 1\nfaults: []\n")
     run, store = failed(LOST, folder="run"), Store(tmp_path / "store")
-    SameFailure(original, run.failures[0]).confirmed([], candidate)
-    remember(store, tmp_path, [run], [], "now")
-    known = of_systems(store, [RunSpec()])
-    assert sorted((one.spec.seed, one.known.failure.error) for one in known) == [(0, ""), (1, "stuck")]
+    OtherFailures(original).look_at(candidate)
+    failures = CampaignFailures(Known.load(store))
+    failures.identify(run, RunSpec())
+    failures.add(run, RunSpec())
+    failures.remember(tmp_path)
+    records = Known.load(store).records.values()
+    assert sorted((one.reproducer.spec.seed, one.key) for one in records) == [
+        (0, "set-full:lost"),
+        (1, "outage: stuck"),
+    ]

@@ -11,9 +11,12 @@ import pytest
 
 import harness.running.run
 from checkers.result import Verdict
-from harness.campaigns.failures import known_failures as known
+from harness.campaigns.failures import reruns
+from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.runner import read_state
+from harness.failures.known import Known
+from harness.failures.record import Record, Reproducer, failure_id
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from harness.storage.store import Store
@@ -28,7 +31,7 @@ defaults: {workload: register, nemesis: [kill]}
 seeds: {start: 1, count: 3}
 """
 SIGN = "linearizability:nonlinearizable"
-NAME = "raft/linearizability-nonlinearizable"
+NAME = failure_id("raft", SIGN)
 
 
 def judged(
@@ -58,6 +61,10 @@ def run(call: Call, text: str = CAMPAIGN, *flags: str) -> tuple[int, str, State]
     return called.code, called.out, state
 
 
+def retried(spec):
+    return CampaignFailures(Known.load(Store(Path("store"))), [spec]).reruns
+
+
 def states(state: State) -> list[tuple[str, str]]:
     return [(one.state, one.sign) for one in state.known]
 
@@ -67,7 +74,9 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     code, out, state = run(call)
     assert (code, states(state)) == (1, [("new", SIGN)])
     first = (Path("store") / "c" / "latest").resolve().relative_to(Path.cwd())
-    assert f"new: {SIGN} (raft, register): run {run_id(first / 'runs/00002-raft-register-kill-2')}\n" in out
+    assert mentions(
+        out, f"new failure {NAME}, in 1 of 3 runs", run_id(first / "runs/00002-raft-register-kill-2")
+    )
 
     # other seeds: only the known run fails, and comes before all others
     other = CAMPAIGN.replace("start: 1", "start: 5")
@@ -84,13 +93,13 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     since = state.known[0].since
     for page in ("summary.md", "report.html"):
         text = ((Path("store") / "c" / "latest") / page).read_text()
-        assert f"not reproduced: {SIGN} (raft, register)" in text
+        assert f"not reproduced: {NAME}" in text
     assert run(call, other)[2].known[0].since == since
     listed = call("known").out.splitlines()[1]
-    assert listed.startswith(f"{NAME}  register  ")
-    assert listed.endswith(f"  not reproduced since {since}")
+    assert listed.startswith(f"{NAME}  open   1 of 12")
+    assert f"not reproduced since {since[:4]}" in listed
 
-    refused(call("known", "--drop", "raft/linear"), "no known failure", f"available: {NAME}")
+    refused(call("known", "--drop", "raft"), "no known failure", NAME)
     assert call("known", "--drop", NAME).out == f"dropped {NAME}\n"
     assert run(call, other)[2].known == []
 
@@ -121,7 +130,7 @@ def test_the_gate_counts_what_the_campaign_asks_for(
 
 @pytest.mark.parametrize(("option", "counts"), [("keys", True), ("read_percent", False)])
 def test_a_failure_counts_although_shrinking_left_it_fewer_keys(option: str, counts: bool) -> None:
-    assert known.covers(RunSpec(), RunSpec(options={"workload": {option: 1}})) is counts
+    assert reruns.covers(RunSpec(), RunSpec(options={"workload": {option: 1}})) is counts
 
 
 def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -142,19 +151,19 @@ def test_another_system_is_left_alone(call: Call, monkeypatch: pytest.MonkeyPatc
 
 
 def test_only_some_are_retried_but_none_is_deleted(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(known, "KNOWN_MAX", 2)
+    monkeypatch.setattr(reruns, "OPEN_MAX", 2)
     signs = {1: "nonlinearizable", 2: "lost", 3: "stale"}
     judged(monkeypatch, lambda _: "invalid", sign=lambda spec: ("linearizability", signs[spec.seed]))
     run(call)
-    stored = list(known.failures(Store(Path("store"))))
-    assert len(stored) == 3
-    assert len(known.of_systems(Store(Path("store")), [stored[0].spec])) == 2
+    assert len(Known.load(Store(Path("store"))).records) == 3
+    assert len(retried(RunSpec())) == 2
 
 
 @pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
 def test_a_failure_of_a_real_cluster_is_retried_even_if_it_was_never_shrunk(env: Any, attempts: int) -> None:
-    failure = known.KnownFailure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
-    assert len(known.plan_reruns([failure])) == attempts
+    spec = RunSpec(env=env)
+    record = Record(id=NAME, title="", system="raft", key=SIGN, reproducer=Reproducer(sign=SIGN, spec=spec))
+    assert len(reruns.plan_reruns([reruns.Rerun(record, spec)])) == attempts
 
 
 def test_the_first_line_announces_every_run_that_is_counted(
@@ -182,8 +191,8 @@ def test_a_failure_is_tried_only_under_its_own_settings(call: Call, monkeypatch:
     assert len(made) == 6
     judged(monkeypatch, lambda _: "valid")
     assert states(run(call, safe)[2]) == [("gone", SIGN)]
-    kept = known.failures(Store(Path("store")))
-    assert {one.spec.options["config"]["safe"]: bool(one.known.gone) for one in kept} == {
+    kept = Known.load(Store(Path("store"))).records.values()
+    assert {one.reproducer.spec.options["config"]["safe"]: bool(one.gone) for one in kept} == {
         False: False,
         True: True,
     }
@@ -197,4 +206,4 @@ def test_drawn_settings_may_differ_unless_they_are_stated(
 ) -> None:
     judged(monkeypatch, lambda _: "invalid")
     run(call, CAMPAIGN.replace("workload", "options: {config: {heartbeat_ms: 7}}, workload"), "--seed", "1")
-    assert bool(known.of_systems(Store(Path("store")), [RunSpec(options={"config": stated})])) == is_tried
+    assert bool(retried(RunSpec(options={"config": stated}))) == is_tried

@@ -17,7 +17,7 @@ from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
 from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.cli.shrink import budget_hint, budget_warning
-from harness.diagnosis.identity import TOTAL_OUTAGE
+from harness.diagnosis.identity import TOTAL_OUTAGE, identities
 from harness.errors import UsageError
 from harness.live import cut_off
 from harness.planning.spec import MS, RunSpec
@@ -93,7 +93,7 @@ class Lossy:
         (folder / "trace.jsonl").touch()
         (folder / "results.json").write_bytes(msgspec.json.encode({"verdict": "invalid", "results": results}))
         Schedule(faults=spec.faults).dump(folder / "schedule.yaml")
-        return SimpleNamespace(results=results)
+        return SimpleNamespace(failures=identities(results), results=results)
 
     def shrunk(
         self, faults: list[Fault], jobs: int = 1, until: float = math.inf

@@ -12,10 +12,12 @@ from threading import Event
 from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
+from harness.campaigns.failures.campaign_failures import CampaignFailures
 from harness.campaigns.output.html_report import campaign_report
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job
 from harness.executing.planned_run import Limits
+from harness.failures.known import Known
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
@@ -67,7 +69,9 @@ class RealHunt:
 
         budget_s = inquiry.left_s()
         self.scheduler = self._create_scheduler(budget_s)
-        self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
+        self._runner = open_runner(
+            self.scheduler, Store(inquiry.directory), CampaignFailures(Known()), Limits()
+        )
         self._extra_time = ExtraTime(self.scheduler)
         self._began = time.monotonic()
         self._until = inquiry.until
@@ -91,7 +95,7 @@ class RealHunt:
         bounds = Bounds(budget_s, clusters=bench.subject.choices.clusters)
         progress = QuietProgress(space, console(), budget_s)
         goal = Goal(
-            is_wanted=lambda _spec, _signature: False,  # Only attribution can tell whether a failure matters.
+            is_wanted=lambda _spec, _failure: False,  # Only attribution can tell whether a failure matters.
             stops=self._stops_after,
             may_saturate=lambda: self.may_saturate,
         )

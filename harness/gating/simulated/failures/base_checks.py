@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER
+from harness.campaigns.failures.reruns import FIRST_RERUN_NUMBER
 from harness.errors import HarnessError, UsageError
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.simulated.failures import correctness
@@ -87,7 +87,7 @@ class BaseChecks:
             _add_misfit(answer, misfit or broken)
             return answer
         # A failure that a line may accept must not become a known failure of later hunts.
-        found = correctness.answer(inquiry, hunter, changed, Store(inquiry.directory))
+        found = correctness.answer(inquiry, hunter, changed, remembers=False)
         if is_relaxed:
             found.findings[0].text += " Only the base's checks report it."
         # Declarations also choose a run's faults and time limits, which the change may have withdrawn.

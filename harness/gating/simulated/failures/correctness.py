@@ -9,16 +9,19 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.failures.known_failures import FIRST_RERUN_NUMBER, of_systems, remember
+from harness.campaigns.failures.campaign_failures import CampaignFailures
+from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.output.html_report import campaign_report
 from harness.campaigns.results import campaign_limitations
 from harness.campaigns.results.hunt_coverage import SHORT, Tried
 from harness.campaigns.results.journal import TREND_FILE
+from harness.diagnosis.identity import Identity
 from harness.errors import HarnessError, UsageError
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.workload_totals import overall
 from harness.executing.jobs import Batch, Job
 from harness.executing.planned_run import Limits
+from harness.failures.known import Known
 from harness.gating.answers import Answer, Finding, Inquiry, numbered_lines
 from harness.gating.attribution import OLD_FAILURES
 from harness.gating.results.failed_runs import SUBJECT, describe_anomaly, finding_of_run
@@ -42,7 +45,7 @@ from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
 from harness.storage.steps_file import Blame
-from harness.storage.store import Store, utc_now
+from harness.storage.store import Store
 from splitbrain_io.console import console, say
 from splitbrain_io.english import count, listing
 
@@ -94,15 +97,11 @@ class ChangeHunter:
         self.old_failures: dict[str, Entry] = {}
         """This maps each anomaly that the base has too to the first run that showed it."""
 
-        known_failures = [
-            replace(failure, spec=replace(failure.spec, checks_from=inquiry.spec.checks_from))
-            for failure in of_systems(store, [space.base])
-            if _simulates_only_working_tree(failure.spec)
-        ]
+        known_failures = CampaignFailures(Known.load(store), [space.base], is_hunt=True)
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = QuietProgress(space, console(), bounds.seconds)
         base = None if is_new else inquiry.base
-        goal = Goal(base, is_wanted=self.origins.is_new, stops=self._record_result)
+        goal = Goal(base, is_wanted=self._is_new, stops=self._record_result)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
         """This counts the results of the short runs. The runner has an entry for each long run."""
@@ -148,6 +147,9 @@ class ChangeHunter:
         """Return the directory of one of the hunt's runs."""
         return self.runner.folder / entry.folder
 
+    def _is_new(self, spec: RunSpec, failure: Identity) -> bool:
+        return not failure.is_accepted and self.origins.is_new(spec, failure.sign)
+
     def _record_result(self, job: Job | Batch, result: object) -> bool:
         """Record the result of a run or of a batch of short runs, and return whether the hunt must end."""
         aborted_short_run = self.short.unknowns.get(ABORTED)
@@ -164,7 +166,7 @@ class ChangeHunter:
         ended_before_checks = entry.verdict == "unknown" and not undecided_checker
         if ended_before_checks:
             self.aborted = f"{self.directory_of(entry)}: {entry.why}"
-        elif entry.verdict == "invalid":
+        elif entry.verdict == "invalid" and not entry.is_accepted:
             is_new = self.origins.is_new(spec, entry.sign)
             if not is_new:
                 self.old_failures.setdefault(entry.sign, entry)
@@ -183,22 +185,12 @@ class ChangeHunter:
 class QuietProgress(HuntProgress):
     """Shows a hunt's progress, but does not announce failures, because it is not yet known whether they are new."""
 
-    def finished(self, entry: Entry, remaining: int) -> None:
-        self._printed.add(entry.sign or entry.why)  # A failure that counts as printed is not announced.
-        super().finished(entry, remaining)
-
-
-def _simulates_only_working_tree(spec: RunSpec) -> bool:
-    return spec.simulated and not spec.version and not spec.upgrade_from
+    def announce(self, entry: Entry, failure: Identity | None) -> None:
+        pass
 
 
 def _count_long_runs(entries: Iterable[Entry], verdict: str) -> int:
     return sum(1 for entry in entries if entry.group != SHORT and entry.verdict == verdict)
-
-
-def _retries_known_failure(run_number: int) -> bool:
-    """Return whether a run retries a known failure. Such runs are numbered downwards from ``FIRST_RERUN_NUMBER``."""
-    return run_number <= FIRST_RERUN_NUMBER
 
 
 def hunt(
@@ -215,8 +207,10 @@ def hunt(
     return hunter
 
 
-def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], store: Store) -> Answer:
-    """Return the answer of a finished hunt, and add its failures to the known failures in ``store``.
+def answer(
+    inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], *, remembers: bool = True
+) -> Answer:
+    """Return the answer of a finished hunt, and add its failures to the store's if it ``remembers``.
 
     A new failure is first minimized, and traced to the ``changed`` code.
     """
@@ -225,7 +219,8 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         findings.append(_investigate_new_failure(inquiry, hunter, hunter.new_failure, changed))
     findings += [_old_failure_warning(hunter, entry) for entry in hunter.old_failures.values()]
     state = hunter.runner.state
-    remember(store, hunter.runner.folder, state.runs, state.known, utc_now())
+    if remembers:
+        hunter.runner.failures.remember(hunter.runner.folder)
     report = campaign_report(hunter.runner.folder)
     checked_runs = hunter.valid_runs + hunter.invalid_runs
     return Answer(
@@ -333,7 +328,7 @@ def _summary(hunter: ChangeHunter) -> str:
 
 def _run_counts(hunter: ChangeHunter) -> str:
     """Return a sentence that counts the runs by length, as the lines of progress do, and by verdict."""
-    retries = [number for number in hunter.runner.entries if _retries_known_failure(number)]
+    retries = [number for number in hunter.runner.entries if is_rerun(number)]
     total = hunter.scheduler.runs + len(retries)
     short = hunter.short.runs
     long = total - short
@@ -364,7 +359,7 @@ def _reason_for_inconclusive(hunter: ChangeHunter) -> Limitation | None:
         return Limitation(Kind.NO_VERDICT, f"a node may hang ({hunter.aborted})")
     for entry in hunter.runner.entries.values():
         could_not_run = entry.failed or entry.refused  # The harness had an error, or the run did not start.
-        if could_not_run and not _retries_known_failure(entry.number):
+        if could_not_run and not is_rerun(entry.number):
             return Limitation(Kind.NO_VERDICT, f"{entry.why} ({hunter.directory_of(entry)})")
     if hunter.origins.undecided:
         subject = "a failure may be more frequent than on the base"

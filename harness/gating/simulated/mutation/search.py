@@ -133,8 +133,8 @@ class Search:
         made = batch(space, range(seed, seed + 1), self.corpus, base=self.original)
         self.new_runs += 1
         self.conclusive += made.totals.valid + len(made.failed)
-        for run, signature in made.failed:
-            self._check(run.spec, signature)
+        for run, failures in made.failed:
+            self._check(run.spec, failures[0].sign if failures else "")
         if self.new_runs >= USELESS_RUNS and not self.conclusive:
             self.noticed = "no run was valid"
 

@@ -1,0 +1,72 @@
+"""Names faults by what they do to a system, which is how the record of a failure says what it needs.
+
+A kill is a ``kill`` whether a schedule, a step of the simulator or a message has set it off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+import checkers.faults
+from checkers.history import Op
+from nemeses.crash_points import CRASH_AT, HOLD_AT, KILL, POWER_LOSS, SWEEP, SWEEP_HOLDS, SWEEP_POWER
+from nemeses.fault import Fault
+from nemeses.steps import recorded_steps
+
+CRASH_POINT = "crash-point"
+BY_VARIANT = ("disk", "resource")
+"""The variants of these families have too little in common to be one type."""
+OF_STEP_FAULTS = {
+    **dict.fromkeys(("drop", "delay", "duplicate"), "link"),
+    **dict.fromkeys(("crash-on-send", "crash-on-write"), KILL),
+    **dict.fromkeys((CRASH_AT, SWEEP), CRASH_POINT),
+    **dict.fromkeys((HOLD_AT, SWEEP_HOLDS), "hold"),
+    SWEEP_POWER: POWER_LOSS,
+    "isolate": "partition",
+    "pause": "pause",
+    "stall": "disk:slow",
+    "shutdown": "restart",
+}
+OF_STEPS: dict[str, str] = {
+    **dict.fromkeys(("cut", "cut-one-way"), "partition"),
+    **dict.fromkeys(("hold", "repeat"), "link"),
+    "run-without": "pause",
+    "stall": "disk:slow",
+    "kill": KILL,
+    "power-loss": POWER_LOSS,
+}
+"""The other steps of ``step:rounds`` are no faults."""
+
+
+def type_of(family: str, shape: str, parameters: Mapping[str, Any]) -> str:
+    """Return the type of a fault; "" if it only sends requests, or consists of steps that have their own types."""
+    if family == "request":
+        return ""
+    if family == "step":
+        return POWER_LOSS if parameters.get("how") == POWER_LOSS else OF_STEP_FAULTS.get(shape, "")
+    return f"{family}:{shape}" if family in BY_VARIANT else family
+
+
+def types_in(schedule: Iterable[Fault]) -> list[str]:
+    """Return the types of the faults that a schedule has."""
+    names: set[str] = set()
+    for fault in schedule:
+        names.add(type_of(fault.family, fault.shape, fault.parameters))
+        names.update(OF_STEPS.get(step.do, "") for step in fault.steps or ())
+    return sorted(names - {""})
+
+
+def beginnings(history: Iterable[Op]) -> Iterator[tuple[int, str]]:
+    """Yield the time at which each fault of a run began, and its type."""
+    for fault in checkers.faults.faults(history):
+        is_unsprung_trap = fault.family == "step" and fault.evidence and not fault.acted
+        if fault.start is None:
+            continue
+        name = type_of(fault.family, str(fault.detail.get("shape")), fault.detail)
+        if name and not is_unsprung_trap:
+            yield fault.since, name
+        with suppress(ValueError):
+            steps = [step for step in recorded_steps(fault.evidence) if step.do in OF_STEPS]
+            yield from ((fault.since + 1_000 * step.at_us, OF_STEPS[step.do]) for step in steps)

@@ -1,0 +1,1 @@
+"""Remembers failures: their ids, histories, needs and states (docs/failures.md)."""

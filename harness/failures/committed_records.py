@@ -1,0 +1,86 @@
+"""The project's accepted and fixed failures: one file for each in ``splitbrain-known/``, which people review.
+
+A file has only what does not change from night to night. It has no secret and no path of one machine.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import yaml
+from msgspec.structs import replace
+
+from harness.errors import UsageError
+from harness.failures.record import Record
+from harness.planning.spec import RunSpec
+from harness.storage.redaction import Redactor
+from harness.storage.store import write_atomic
+from harness.storage.supplied_secrets import filled
+from harness.user_input import decode
+from splitbrain_io.user_files import load_yaml
+
+DIRECTORY = "splitbrain-known"
+FORMAT = 1
+FIELDS = (
+    "id",
+    "title",
+    "state",
+    "because",
+    "system",
+    "key",
+    "needs",
+    "anomalies",
+    "first",
+    "decided",
+    "reproducer",
+)
+"""the fields of a ``Record`` that a file has"""
+WIDTH = 120
+
+
+def file_of(root: Path, record: Record) -> Path:
+    return root / DIRECTORY / f"{record.id}.yaml"
+
+
+def read_all(root: Path) -> Iterator[Record]:
+    """Yield the project's records. Raises UsageError if one is malformed, because that would lose a decision."""
+    for file in sorted((root / DIRECTORY).glob("[!.]*.yaml")):
+        fields = load_yaml(file, "an accepted or fixed failure")
+        if not isinstance(fields, dict) or fields.pop("format", None) != FORMAT:
+            raise UsageError(
+                f"{file}: expected a mapping with `format: {FORMAT}`, as `splitbrain known` writes it"
+            )
+        for name in fields.keys() - set(FIELDS):
+            raise UsageError(f"{file}: unknown field {name!r}; expected one of {', '.join(FIELDS)}")
+        record = decode(filled(fields), Record, str(file), lambda _: ("accepted", "fixed"))
+        if file != file_of(root, record):
+            raise UsageError(f"{file}: it has the id {record.id!r}, so its name must be {record.id}.yaml")
+        if record.state == "open":
+            raise UsageError(
+                f"{file}: state: expected accepted or fixed; delete the file to reopen the failure"
+            )
+        if record.state == "accepted" and record.needs is None:
+            raise UsageError(f"{file}: it lacks `needs`; run `splitbrain known accept {record.id}` again")
+        yield record
+
+
+def write(root: Path, record: Record) -> Path:
+    """Write the file of a record that has a reproducer, and return it."""
+    reproducer = record.reproducer
+    assert reproducer is not None
+    stored = msgspec.to_builtins(replace(record, first=record.first and replace(record.first, run="")))
+    fields: dict[str, Any] = {"format": FORMAT, **{name: stored[name] for name in FIELDS if name in stored}}
+    usual = msgspec.to_builtins(RunSpec())
+    run = {name: value for name, value in fields["reproducer"]["run"].items() if value != usual[name]}
+    here = json.dumps(f"{(root / reproducer.directory).resolve()}/").removesuffix('"')
+    fields["reproducer"]["run"] = json.loads(json.dumps(run).replace(here, '"./'))
+    fields = json.loads(Redactor([], is_reversible=True).json(json.dumps(fields)))
+    text = yaml.safe_dump(fields, sort_keys=False, default_flow_style=None, allow_unicode=True, width=WIDTH)
+    file = file_of(root, record)
+    file.parent.mkdir(exist_ok=True)
+    write_atomic(file, text)
+    return file

@@ -1,0 +1,157 @@
+"""Finds out by experiments which types of faults a failure needs.
+
+A set of types suffices if a run that had only those has shown the failure. Types are removed from the reproducer for
+as long as the failure still occurs. Related types are then tried in place of the remaining ones. A set that is missed
+makes the failure cover fewer runs, and never more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import batched
+
+from msgspec.structs import replace
+
+from harness.diagnosis.identity import Identity
+from harness.errors import HarnessError, UsageError
+from harness.failures.known import Known, shown_in
+from harness.failures.record import Example, Record, Reproducer, with_fewest_faults
+from harness.failures.repeating import Trials, attempt
+from harness.failures.sightings import reproducer_in
+from harness.failures.varied_schedules import with_only, with_related
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
+from harness.shrinking.search import shrink
+from splitbrain_io.english import listing
+
+RATE_RUNS = {True: 30, False: 5}
+"""The reproducer's rate is measured in this many runs, by whether they are simulated."""
+TRIES_MAX = {True: 100, False: 10}
+"""A schedule gets as many runs as that rate requires, but at most this many."""
+
+
+class NeedsSearch:
+    """Experiments with the reproducer ``spec``. ``run`` changes the record of the ``trials``, but does not save it."""
+
+    def __init__(self, trials: Trials, spec: RunSpec, note: Callable[[str], None] = lambda _: None) -> None:
+        self._trials = trials
+        self._record = trials.record
+        self._spec = spec
+        self._note = note
+        self.runs = 0
+        self.has_recurred = False
+
+    def run(self) -> None:
+        """Set the failure's needs. If it does not recur, they are all the faults of its reproducer."""
+        record, spec = self._record, self._spec
+        assert record.reproducer is not None
+        record.needs = None
+        if spec.simulated and not record.reproducer.is_shrunk:
+            spec = self._shrunk(spec)
+        if spec.nemesis:
+            spec = replace(spec, nemesis=[], swarm=0, faults=make_plan(spec).schedule.faults)
+        best = self._measure(spec)
+        self.has_recurred = best is not None
+        if best is None:
+            record.needs = [record.reproducer.faults]
+            return
+        while best.faults and (smaller := self._with_fewer_types(best)):
+            best = smaller
+        self._note(f"it follows {listing(best.faults) or 'no fault'}; trying related faults")
+        related = self._shown_by(list(with_related(best.spec, best.faults)), is_one_enough=False)
+        record.needs = [example.faults for example in with_fewest_faults([best, *related])]
+
+    def _shrunk(self, spec: RunSpec) -> RunSpec:
+        """Make the reproducer minimal, which removes faults far more surely than other seeds can."""
+        trials, record = self._trials, self._record
+        directory = trials.directory / "reproducer"
+        self._note("shrinking the reproducer")
+        with suppress(UsageError, HarnessError):
+            failures = trials.known.identified(record.system, execute(spec, directory, report=False).failures)
+            if failure := shown_in(record, failures):
+                shrink(directory, 1, lambda *_: None, until=trials.until, report=False, failure=failure)
+                record.reproducer = reproducer_in(trials.known, record, failure, directory)
+                return record.reproducer.spec
+        return spec
+
+    def _measure(self, spec: RunSpec) -> Example | None:
+        """Measure how often the reproducer fails, and return its failed run with the fewest types of faults."""
+        trials, reproducer = self._trials, self._record.reproducer
+        assert reproducer is not None
+        self._note("repeating the reproducer")
+        shown: list[Example] = []
+        failed = runs = 0
+        for numbers in batched(range(TRIES_MAX[spec.simulated]), trials.at_once(spec), strict=False):
+            if trials.is_over or (shown and numbers[0] >= RATE_RUNS[spec.simulated]):
+                break
+            for number, trial in zip(numbers, trials.run([attempt(spec, n) for n in numbers]), strict=True):
+                shown += self._examples(trial.spec, trial.failures)
+                is_exact = number == 0 and (spec.simulated or spec.traits.has_seeded_timing)
+                runs += trial.result != "unclear" and not is_exact
+                failed += trial.result == "shown" and not is_exact
+        if shown:
+            reproducer.failed, reproducer.runs = failed, runs
+        return min(shown, key=lambda example: len(example.faults), default=None)
+
+    def _with_fewer_types(self, best: Example) -> Example | None:
+        """Try no fault, each type alone, and all but each type. Return the failed run with the fewest."""
+        types = best.faults
+        subsets = [(), *((one,) for one in types), *(tuple(t for t in types if t != one) for one in types)]
+        self._note(f"it follows {listing(types)}; trying fewer faults")
+        specs = [with_only(best.spec, kept) for kept in dict.fromkeys(subsets) if len(kept) < len(types)]
+        smaller = [one for one in self._shown_by(specs, is_one_enough=True) if len(one.faults) < len(types)]
+        return min(smaller, key=lambda example: len(example.faults), default=None)
+
+    def _shown_by(self, specs: Sequence[RunSpec], *, is_one_enough: bool) -> list[Example]:
+        """Try each schedule in turn, until it has shown the failure or has passed often enough."""
+        trials = self._trials
+        tries = min(TRIES_MAX[self._spec.simulated], self._record.clearing_runs)
+        waiting = [(spec, number) for number in range(tries) for spec in specs]
+        shown: list[Example] = []
+        while waiting and not trials.is_over and not (shown and is_one_enough):
+            at_once = trials.at_once(waiting[0][0])
+            batch, waiting = waiting[:at_once], waiting[at_once:]
+            for (spec, _), trial in zip(batch, trials.run([attempt(*one) for one in batch]), strict=True):
+                if found := self._examples(trial.spec, trial.failures):
+                    shown += found
+                    waiting = [one for one in waiting if one[0] is not spec]
+        return shown
+
+    def _examples(self, spec: RunSpec, failures: Sequence[Identity]) -> list[Example]:
+        """Count a run, and return it as an example if it has the failure."""
+        self.runs += 1
+        record = self._record
+        own = [failure for failure in failures if failure.id == record.id]
+        record.anomalies = list(dict.fromkeys([*record.anomalies, *(a for one in own for a in one.anomalies)]))
+        return [Example(spec, list(failure.faults)) for failure in own]
+
+
+def split_off(known: Known, record: Record) -> Record | None:
+    """Return another failure for the runs that were counted as this one, but lacked what it needs."""
+    others = [example for example in record.examples if not record.can_follow(example.faults)]
+    record.examples = []
+    if not others or record.reproducer is None:
+        return None
+    first = others[0]
+    reproducer = Reproducer(
+        sign=record.reproducer.sign,
+        faults=first.faults,
+        directory=record.reproducer.directory,
+        spec=replace(first.spec, version=None, checks_from=None),
+    )
+    record.failed_runs = max(1, record.failed_runs - len(others))
+    return Record(
+        id=known.new_id(record.system, record.key),
+        title=record.title,
+        system=record.system,
+        key=record.key,
+        anomalies=record.anomalies,
+        first=record.first,
+        last=record.last,
+        failed_runs=len(others),
+        runs=record.runs,
+        reproducer=reproducer,
+        examples=others,
+    )

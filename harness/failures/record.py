@@ -1,0 +1,138 @@
+"""What is known about one failure."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection, Iterable
+from typing import Literal
+
+import msgspec
+
+from harness.diagnosis.fault_types import CRASH_POINT
+from harness.planning.spec import RunSpec
+from harness.storage.bisection import Bisection
+from splitbrain_io.english import listing
+
+State = Literal["open", "accepted", "fixed"]
+
+ID_DIGITS = 7
+EXAMPLES_MAX = 12
+INCLUDE_A_KILL = frozenset({"power-loss", CRASH_POINT, "second-failure"})
+"""A run with one of these faults has had a kill too."""
+MISSED = 0.05
+"""A failure counts as absent if so many runs of its reproducer have passed that this is the chance of missing it."""
+CLEARING_RUNS_MIN = 3
+
+
+class Seen(msgspec.Struct, frozen=True, omit_defaults=True):
+    """When something was observed, and at which commit of the project."""
+
+    at: str
+    commit: str = ""
+    run: str = ""
+    """the directory of the run, relative to the store"""
+
+
+class Example(msgspec.Struct, frozen=True):
+    """A run that had a failure, and the types of the faults that had begun by then."""
+
+    spec: RunSpec
+    faults: list[str]
+
+
+class Reproducer(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """The run that shows a failure best. It ``failed`` in so many of the ``runs`` that repeated it."""
+
+    sign: str
+    """its worst anomaly, as ``checker:type``"""
+    faults: list[str] = []
+    """the types of the faults that had begun by then"""
+    failed: int = 0
+    runs: int = 0
+    is_shrunk: bool = False
+    directory: str = "."
+    """where the run's paths start, relative to the project's root"""
+    spec: RunSpec = msgspec.field(name="run")
+
+
+class Record(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """One failure of one ``system``. It showed in ``failed_runs`` of the ``runs`` since it was first seen."""
+
+    id: str
+    title: str
+    state: State = "open"
+    because: str = ""
+    system: str
+    key: str
+    """``Identity.key`` of its runs"""
+    needs: list[list[str]] | None = None
+    """Sets of fault types, any of which suffices. None: no experiment has shown them."""
+    anomalies: list[str] = []
+    """``Identity.anomalies`` of its runs. Accepting the failure accepts no others."""
+    first: Seen | None = None
+    last: Seen | None = None
+    decided: Seen | None = None
+    """when it was accepted, or verified as fixed"""
+    failed_runs: int = 0
+    runs: int = 0
+    gone: str = ""
+    """since when its reproducer has passed"""
+    reproducer: Reproducer | None = None
+    examples: list[Example] = []
+    """its runs with the fewest types of faults, which turn out to be another failure if they lack what it needs"""
+    bisection: Bisection | None = None
+
+    @property
+    def has_returned(self) -> bool:
+        """Whether it was seen again after it had been fixed."""
+        return self.state == "fixed" and bool(self.last and self.decided and self.last.at > self.decided.at)
+
+    @property
+    def rate(self) -> tuple[int, int]:
+        """How often the reproducer fails, and of how many runs. Until that is measured, random runs stand in for it.
+
+        The run that found the failure does not count, because it was chosen for failing.
+        """
+        if self.reproducer and self.reproducer.runs:
+            return self.reproducer.failed, self.reproducer.runs
+        return max(0, self.failed_runs - 1), max(0, self.runs - 1, self.failed_runs - 1)
+
+    @property
+    def clearing_runs(self) -> int:
+        """How many runs of the reproducer must pass before the failure counts as absent.
+
+        A rate that rests on few runs may be much lower than it seems. The chance of a miss is therefore averaged over
+        all rates that fit the counts, as in Laplace's rule of succession.
+        """
+        failed, runs = self.rate
+        passes, missed = 0, 1.0
+        while missed > MISSED or passes < CLEARING_RUNS_MIN:
+            missed *= (runs - failed + 1 + passes) / (runs + 2 + passes)
+            passes += 1
+        return passes
+
+    @property
+    def needs_in_words(self) -> str:
+        if self.needs is None:
+            return "unknown"
+        return " or ".join(listing(types) or "no fault" for types in self.needs)
+
+    def can_follow(self, faults: Collection[str]) -> bool:
+        """Return whether a run with these types of faults had what the failure needs, as far as that is known."""
+        had = {*faults, "kill"} if INCLUDE_A_KILL.intersection(faults) else set(faults)
+        return self.needs is None or any(had.issuperset(types) for types in self.needs)
+
+
+def failure_id(system: str, key: str, number: int = 1) -> str:
+    """Return the id of a failure. Those with one key and different needs are numbered as they are found."""
+    text = f"{system}\n{key}\n{number}"
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:ID_DIGITS]
+
+
+def with_fewest_faults(examples: Iterable[Example]) -> list[Example]:
+    """Return the examples whose types of faults include those of no other."""
+    kept: list[Example] = []
+    for example in sorted(examples, key=lambda example: (len(example.faults), example.faults)):
+        if not any(set(example.faults).issuperset(other.faults) for other in kept):
+            kept.append(example)
+    return kept[:EXAMPLES_MAX]
