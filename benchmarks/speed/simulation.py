@@ -3,6 +3,7 @@
     python -m benchmarks.speed.simulation [--seeds N] [--nemesis partition]
     python -m benchmarks.speed.simulation --short [--seconds 20] [--commit c7ec365]
     python -m benchmarks.speed.simulation --memory 100000
+    python -m benchmarks.speed.simulation --commands OLD/bin NEW/bin [--turns 3]
 
 Prints simulated seconds a second, delivered messages a second, messages an operation, and where the time goes
 (by module, from a profile of one run), all a second of processor time. The peer, measured in the same process,
@@ -12,13 +13,15 @@ disks, checks and records.
 ``--short`` prints, for each system, a hunt's short runs per processor second beside the runs of the hunt of an
 earlier commit, measured in turns. Short runs count only if a fault took effect and a write was acknowledged.
 ``--memory`` prints the resident memory of a process that executes that many short runs of Raft.
-The exit code is 1 if a long run is not valid, or if a short run fails.
+``--commands`` prints the CPU seconds of a failing and a valid ``splitbrain test`` in two installations.
+The exit code is 1 if a verdict is not the expected one, or if the two installations give different histories.
 """
 
 from __future__ import annotations
 
 import argparse
 import cProfile
+import os
 import pickle
 import pstats
 import subprocess
@@ -33,6 +36,8 @@ from statistics import median
 import msgspec
 
 from benchmarks.earlier import ROOT, checkout
+from checkers import history
+from checkers.history import NEMESIS
 from harness.campaigns.results.hunt_coverage import ShortRuns
 from harness.executing.time_and_memory_limits import resident_mb
 from harness.hunting.recipes.rare_behaviours import Corpus
@@ -143,6 +148,42 @@ def memory(runs: int) -> None:
         print(f"{resident_mb():4} MB after {totals.verdicts}", flush=True)
 
 
+COMMANDS = {
+    "failing test, 30 s, explained": (1, "--bug short-read-quorum --nemesis partition --time-limit 30"),
+    "valid test of Raft, 100 s": (0, "--time-limit 100"),
+}
+"""row -> the expected exit code, and the arguments"""
+
+
+def timed_test(installation: Path, arguments: str, code: int) -> tuple[float, str]:
+    """Return the CPU seconds and the clients' operations of one ``splitbrain test``."""
+    with tempfile.TemporaryDirectory() as scratch:
+        command = [installation.absolute() / "splitbrain", "test", "--nodes=3", "--seed=1", "--store=store"]
+        process = subprocess.Popen([*command, *arguments.split()], cwd=scratch, stdout=subprocess.DEVNULL)
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        if process.returncode != code:
+            sys.exit(f"{installation}: test {arguments} exited with {process.returncode}")
+        ops = history.read(Path(scratch, "store/latest/history.jsonl"))
+        # Releases differ in what else they record.
+        requests = repr(
+            [(op.time, op.process, op.type, op.f, op.value) for op in ops if op.process != NEMESIS]
+        )
+        return usage.ru_utime + usage.ru_stime, requests
+
+
+def commands(installations: list[Path], turns: int) -> None:
+    for installation in installations:
+        timed_test(installation, "--time-limit 1", 0)  # compiles its source files
+    print(f"{'CPU seconds, least of ' + str(turns):32}{'first':>7}{'second':>8}{'ratio':>7}")
+    for row, (code, arguments) in COMMANDS.items():
+        made = [timed_test(one, arguments, code) for _ in range(turns) for one in installations]
+        if len({requests for _, requests in made}) > 1:
+            sys.exit(f"{row}: the histories differ")
+        first, second = (min(seconds for seconds, _ in made[side::2]) for side in (0, 1))
+        print(f"{row:32}{first:7.1f}{second:8.1f}{second / first:7.2f}", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -153,7 +194,12 @@ def main() -> None:
     parser.add_argument("--commit", default="c7ec365")
     parser.add_argument("--seconds", type=float, default=20.0, help="of the earlier hunt, for each system")
     parser.add_argument("--memory", type=int, metavar="RUNS", help="watch memory over this many short runs")
+    parser.add_argument("--commands", type=Path, nargs=2, metavar="BIN", help="compare two installations")
+    parser.add_argument("--turns", type=int, default=3, help="of each command")
     args = parser.parse_args()
+    if args.commands:
+        commands(args.commands, args.turns)
+        return
     if args.short:
         short_runs(args.commit, args.seconds)
         return
