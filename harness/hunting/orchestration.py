@@ -137,7 +137,7 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
     """
     warn_of_unused([request.base])
     known = Known.load(store if request.remembers else None)
-    scheduler = _prepare_scheduler(request, observer)
+    scheduler = _prepare_scheduler(request, store, observer)
     failures_so_far = CampaignFailures(known, [scheduler.space.base], is_hunt=True)
     runner = open_runner(scheduler, store, failures_so_far, Limits())
     observer.searching(runner.folder, scheduler)
@@ -179,7 +179,7 @@ def open_runner(
     return runner
 
 
-def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
+def _prepare_scheduler(request: HuntRequest, store: Store, observer: HuntObserver) -> Scheduler:
     """Prepare the hunt, and return the scheduler that suits its system."""
     with observer.preparing() as on_step:
         prepared = preparation.prepare(
@@ -191,6 +191,7 @@ def _prepare_scheduler(request: HuntRequest, observer: HuntObserver) -> Schedule
             nemesis=request.nemesis,
             runs=request.bounds.runs,
             defers=request.bounds.runs is None,
+            store=store.root,
         )
     space = prepared.space
     bounds = replace(request.bounds, seconds=request.began + request.bounds.seconds - time.monotonic())
