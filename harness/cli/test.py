@@ -126,9 +126,10 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
     is_extended = planned.spec.time_limit > spec.time_limit
     if is_extended:
         spec = planned.spec
-    # These two read settings that are used only after a failure. Call them now to reject a malformed one early.
-    experiments.budget_s()
-    steps_max()
+    if spec.simulated:
+        # These two read settings that are used only after a failure. Call them now to reject a malformed one early.
+        experiments.budget_s()
+        steps_max()
     opened_store = open_store(store)
     directory = opened_store.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: {command_for('replay', directory)}")
@@ -141,7 +142,7 @@ def make_run(spec: RunSpec, store: Path, *, open_report: bool = False) -> int:
         progress_reporter(spec, quiet_s(planned)) as progress,
     ):
         outcome = running.execute(planned, directory, report=False, on_progress=progress)
-        if outcome.verdict == "invalid":
+        if outcome.verdict == "invalid" and spec.simulated:
             # For the report, store which fault types the failure needs, and the steps that led to it.
             experiments.experiment(directory)
             record_steps(directory)
