@@ -59,16 +59,6 @@ def users_first() -> Iterator[None]:
             sys.path.insert(0, first)
 
 
-def start_worker() -> None:
-    """Prepare a worker of ``multiprocessing``: the names are Splitbrain's for good, and its parent handles Ctrl-C."""
-    import signal  # noqa: PLC0415 (only workers need it)
-
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    for name in filter(_is_taken, PACKAGES):
-        routing.contest(name, switching.current_home(name))
-        switching.force(name, ROOT)
-
-
 def package_of(path: Path) -> tuple[Path, tuple[str, ...]]:
     """Return the directory from which a file is imported, and the packages between that and the file."""
     root = next((parent for parent in path.parents if not (parent / "__init__.py").is_file()), path.parent)

@@ -14,7 +14,6 @@ from typing import NamedTuple, cast
 import numpy as np
 
 from harness.errors import VERDICT_CODES
-from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer
 from harness.gating.attribution import FailureCase
 from harness.gating.real.executing.runs import RealRun, Runs
@@ -65,7 +64,6 @@ class ScriptedRuns:
     until = math.inf
 
     def __init__(self, situation: Situation, draws: np.random.Generator) -> None:
-        self.machine = SharedMachine()
         self._situation = situation
         self._draws = draws
         self._guilty = FAULTS[draws.integers(len(FAULTS))].family
@@ -76,7 +74,7 @@ class ScriptedRuns:
     def pairs_that_fit(self, _ended: object) -> int:
         return 1
 
-    def execute(self, specs: Mapping[str, RunSpec], *_sizes: int) -> list[RealRun]:
+    def execute(self, specs: Mapping[str, RunSpec], *_order: object) -> list[RealRun]:
         return [RealRun(spec, anomalies=[SIGN] if self._fails(spec) else []) for spec in specs.values()]
 
     def _fails(self, spec: RunSpec) -> bool:

@@ -20,7 +20,6 @@ from unittest.mock import patch
 from benchmarks.detection import gate
 from benchmarks.earlier import ROOT
 from harness.gating.real.asking.removed_syncs import PAIRS_MAX, SyncComparison
-from harness.gating.real.executing.runs import PAIR, Workers
 from harness.gating.real.questions import RealQuestions
 
 TIMES = "SYNC_COMPARISONS"
@@ -30,8 +29,8 @@ MINUTES = 60
 
 def only_compare(questions: RealQuestions, *_: object, **__: object) -> NoReturn:
     """Take the place of all questions about a system."""
-    with Workers(PAIR) as pool:
-        bench = questions._set_up_bench(pool)  # noqa: SLF001
+    with questions._new_runs() as runs:  # noqa: SLF001
+        bench = questions._set_up_bench(runs)  # noqa: SLF001
         for number in range(int(os.environ[TIMES])):
             for finding in SyncComparison(bench, questions.seed + number * PAIRS_MAX).findings():
                 print(f"{finding.level}: {finding.text}", flush=True)

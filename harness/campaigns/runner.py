@@ -14,8 +14,7 @@ from __future__ import annotations
 import shutil
 from collections import deque
 from collections.abc import Sequence
-from contextlib import ExitStack, nullcontext
-from functools import partial
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -51,27 +50,16 @@ from harness.campaigns.scheduling.failed_starts import FailedStarts
 from harness.campaigns.scheduling.run_queues import RunQueue, split_into_queues
 from harness.campaigns.scheduling.work_source import Summary, WorkSource
 from harness.errors import HarnessError, UsageError
-from harness.executing.admission import SideBySide, most_clusters, saturates
+from harness.executing.admission import Admission
+from harness.executing.capacity import saturates
 from harness.executing.entries.journal_entry import Entry, figures
 from harness.executing.entries.starved_failures import is_doubtful
-from harness.executing.jobs import (
-    Batch,
-    Job,
-    JobError,
-    RemoteOrLocalPool,
-    WorkerPool,
-    attempt,
-    blank,
-    heartbeat,
-    results,
-    system_name,
-)
-from harness.executing.planned_run import CLUSTERS_MAX, Keep, Planned
-from harness.executing.shared_machine import SharedMachine
-from harness.executing.worker_pool import LocalPool
+from harness.executing.executor import Ended, Executor
+from harness.executing.jobs import Batch, Job, JobError, blank, system_name
+from harness.executing.planned_run import Keep, Planned
+from harness.executing.worker_pool import WorkerPool
 from harness.failures.known import Known
 from harness.failures.stored_records import KNOWN_DIRECTORY
-from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
 from harness.storage.store import CAMPAIGN_FILE, Store, run_argument, slug, utc_now, write_atomic
@@ -150,15 +138,12 @@ class CampaignRunner:
         self._queues = split_into_queues([*plan_reruns(self.failures.reruns), *self.baseline_runs, *planned])
         self._queue_by_number = {run.number: queue for queue in self._queues for run in queue.waiting}
 
+        self._under_way: dict[str, Job | Batch] = {}
+        """The jobs that the executor has taken are kept here by their names."""
+
         # The rest concerns only runs on real clusters.
-        self.clusters = self._work.clusters or SideBySide(campaign.clusters)
-        self.machine = SharedMachine()
-        """A caller that runs its own clusters (*guests*) beside the campaign's replaces this with the shared one."""
-        self._failed_starts = FailedStarts(self.clusters)
-        self._busy_workers = 0
-        self._runs_in_workers: dict[str, Job] = {}
-        """The runs that workers are executing are kept here by the names of their jobs."""
-        self._last_run_was_remote = False
+        self.admission = self._work.admission or Admission(campaign.clusters)
+        self._failed_starts = FailedStarts(self.admission)
         self._doubtful: dict[int, DoubtfulRun] = {}
         """The runs whose failures wait for confirmation are kept here by their numbers."""
         self._signatures_paused_for: set[str] = set()
@@ -228,7 +213,7 @@ class CampaignRunner:
         """Execute the remaining runs and evaluate the pass criteria.
 
         ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Runs on real clusters follow,
-        as many at once as ``clusters`` allows.
+        as many at once as ``admission`` allows.
         """
         with self._locked:
             return self._run(jobs)
@@ -255,146 +240,66 @@ class CampaignRunner:
 
     def _execute_all(self, jobs: int | WorkerPool) -> None:
         remote = None if isinstance(jobs, int) else jobs
+        workers = max(1, min(jobs, self._simulated_jobs_left())) if isinstance(jobs, int) else 1
         self._tested_code.has_remote_runs = remote is not None
-        with nullcontext() if remote is None else remote:
-            self._execute_simulated(jobs)
-            with LocalPool(CLUSTERS_MAX) as local:
-                self._execute_rest(local, remote)
-        # A hunt may end while workers are busy. Closing the pools has stopped those runs.
-        for job in self._runs_in_workers.values():
-            self._discard(job)
-
-    def _execute_simulated(self, jobs: int | WorkerPool) -> None:
-        """Execute the simulated jobs in workers. If one worker would do, leave them to ``_execute_rest``."""
-        if isinstance(jobs, int):
-            workers = min(jobs, self._simulated_jobs_left())
-            if workers > 1:
-                with LocalPool(workers) as pool:
-                    self._execute_simulated_in(pool)
-        elif self._simulated_jobs_left():
-            self._execute_simulated_in(jobs)
-
-    def _execute_simulated_in(self, pool: WorkerPool) -> None:
-        next_job = partial(self._next_job, simulated_only=True)
-        for job, result in results(pool, next_job, self.progress.waiting):
-            self._accept_result(job, result)
-
-    def _execute_rest(self, local: WorkerPool, remote: WorkerPool | None) -> None:
-        """Alternate between running jobs side by side in workers, and running one job alone in this process."""
-        pool = local if remote is None else RemoteOrLocalPool(remote, local)
-        machine = self.machine
-        next_job = partial(self._next_job_if_admitted, remote)
-        while True:
-            for job, result in results(pool, next_job, self.progress.waiting, machine):
-                self._busy_workers -= 1
-                self._review_result(job, result)
-                if self._work.is_over():
-                    return
-            with machine.alone():
-                if machine.is_closed:
-                    return
-                lone_job = self._next_job_to_run_alone()
-                if lone_job is None:
-                    return
-                with heartbeat(self.progress.waiting), cut_off_when(lambda: machine.is_closed):
-                    result = attempt(lone_job)
-            self._review_result(lone_job, result)
+        work = self._work
+        with Executor(workers, self.admission, remote) as executor:
+            for ended in executor.results(
+                self._next_job, work.real_base, waiting=self.progress.waiting, on_blocked=work.blocked
+            ):
+                del self._under_way[ended.job.name]
+                self._review_result(ended)
+                if ended.shared and work.is_over():
+                    break
+        # A hunt may end while workers are busy. Leaving the executor has stopped those runs.
+        for job in self._under_way.values():
+            if isinstance(job, Job):
+                self._discard(job)
+        self._under_way.clear()
 
     # Choosing the next job
 
-    def _next_job(self, *, simulated_only: bool) -> Job | Batch | None:
-        """Return a job for the next run in the queues, or else the next job of the work source."""
-        for queue in self._queues:
-            is_eligible = queue.is_simulated or not simulated_only
-            if is_eligible and queue.is_ready:
-                return self._start_job(queue.take())
-        return self._next_generated_job()
+    def _next_job(self) -> Job | Batch | None:
+        """Return the next job, or None if there is none until another has ended."""
+        job = self._next_simulated_job()
+        simulates = any(other.spec.simulated for other in self._under_way.values())
+        if job is None and not simulates:  # Simulated runs take all the CPU time, and would starve a cluster.
+            job = self._next_real_job()
+        if job is not None:
+            self._under_way[job.name] = job
+        return job
+
+    def _next_simulated_job(self) -> Job | Batch | None:
+        if queue := self._ready_queue(is_simulated=True):
+            return self._start_job(queue.take())
+        return None if self._is_real_hunt else self._next_generated_job()
+
+    def _next_real_job(self) -> Job | Batch | None:
+        """Return the next job on a real cluster. The reruns of doubtful runs come last, unless they are urgent."""
+        is_idle = not self._under_way
+        if urgent := self._urgent_doubtful_run():
+            if not is_idle:
+                return None
+            self._signatures_paused_for.add(urgent.entry.sign)
+            return self._start_job(urgent.job.planned, is_alone=True)
+        if self._failed_starts.waiting:
+            is_alone = self._failed_starts.next_must_run_alone
+            return self._start_job(self._failed_starts.waiting.popleft(), is_alone=is_alone)
+        if queue := self._ready_queue(is_simulated=False):
+            # Measuring a recovery time takes a run in this process, which other clusters should not disturb.
+            must_wait = not is_idle and self._recoveries.must_measure(queue.waiting[0].spec)
+            return None if must_wait else self._start_job(queue.take())
+        job = self._next_generated_job() if self._is_real_hunt else None
+        return self._next_rerun() if job is None and is_idle else job
+
+    def _ready_queue(self, *, is_simulated: bool) -> RunQueue | None:
+        return next(
+            (queue for queue in self._queues if queue.is_ready and queue.is_simulated == is_simulated), None
+        )
 
     def _next_generated_job(self) -> Job | Batch | None:
         work = self._work.next(self._doubtful.values())
         return self._start_job(work) if isinstance(work, Planned) else work
-
-    def _next_job_if_admitted(self, remote: WorkerPool | None) -> Job | Batch | None:
-        """Return the next job for a worker, if the machine's other users leave room for it."""
-        limit = self.clusters.limit
-        if remote is not None and self._last_run_was_remote:
-            # Submit no more than the remote pool can start now. A queued run would end too late.
-            limit = min(limit, remote.capacity())
-        is_admitted = self.machine.admit(self._busy_workers, limit)
-        job = self._next_job_for_worker(remote) if is_admitted else None
-        if job is not None:
-            self._busy_workers += 1
-        self.machine.count(self._busy_workers)
-        return job
-
-    def _next_job_for_worker(self, remote: WorkerPool | None) -> Job | Batch | None:
-        """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
-        spec = self._peek_real_spec()
-        if spec is None or spec.traits.has_remote_hosts:
-            return None
-        if self._urgent_doubtful_run() is not None:
-            return None
-        remote_machines = 0 if remote is None else remote.machines_for(spec)
-        self.clusters.machines = max(1, remote_machines)
-        self._last_run_was_remote = remote_machines > 0
-        if not self._can_start_in_worker(spec, is_remote=remote_machines > 0):
-            return None
-        job = self._take_real_job()
-        if isinstance(job, Job):
-            delay_s = self.clusters.begin(job.name, is_saturating=saturates(job.spec))
-            job = replace(job, delay_s=delay_s)
-            self._runs_in_workers[job.name] = job
-        elif isinstance(job, Batch):
-            self.clusters.begin(job.name)
-        return job
-
-    def _can_start_in_worker(self, spec: RunSpec, *, is_remote: bool) -> bool:
-        system_limit = most_clusters(spec)
-        if not self.clusters.has_room(system_limit):
-            return False
-        is_one_at_a_time = min(self.clusters.limit, system_limit) == 1
-        if is_one_at_a_time and not is_remote:
-            return False
-        if self._failed_starts.next_must_run_alone:
-            return False
-        # Measuring a recovery time takes a run in this process, which other clusters should not disturb.
-        return not (self.clusters.is_busy and self._recoveries.must_measure(spec))
-
-    def _peek_real_spec(self) -> RunSpec | None:
-        """Return the settings of the run that ``_take_real_job`` would start, or those that a hunt would vary."""
-        if self._failed_starts.waiting:
-            return self._failed_starts.waiting[0].spec
-        queue = self._ready_real_queue()
-        if queue is not None:
-            return queue.waiting[0].spec
-        return self._work.real_base
-
-    def _take_real_job(self) -> Job | Batch | None:
-        if self._failed_starts.waiting:
-            return self._start_job(self._failed_starts.waiting.popleft())
-        queue = self._ready_real_queue()
-        if queue is not None:
-            return self._start_job(queue.take())
-        return self._next_generated_job()
-
-    def _ready_real_queue(self) -> RunQueue | None:
-        for queue in self._queues:
-            if queue.is_ready and not queue.is_simulated:
-                return queue
-        return None
-
-    def _next_job_to_run_alone(self) -> Job | Batch | None:
-        """Return the next job for this process. The reruns of doubtful runs come last, unless they are urgent."""
-        urgent = self._urgent_doubtful_run()
-        if urgent is not None:
-            self._signatures_paused_for.add(urgent.entry.sign)
-            return self._start_job(urgent.job.planned)
-        if self._failed_starts.waiting:
-            return self._start_job(self._failed_starts.waiting.popleft())
-        job = self._next_job(simulated_only=False)
-        if job is not None:
-            return job
-        return self._next_rerun()
 
     @property
     def _is_real_hunt(self) -> bool:
@@ -426,7 +331,7 @@ class CampaignRunner:
                 del self._doubtful[doubtful.entry.number]
                 self._accept_result(doubtful.job, doubtful.entry)
             elif self._has_time_for(doubtful.job.spec):
-                return self._start_job(doubtful.job.planned)
+                return self._start_job(doubtful.job.planned, is_alone=True)
             else:
                 self._record_unconfirmed(doubtful)
         return None
@@ -434,7 +339,7 @@ class CampaignRunner:
     def _has_time_for(self, spec: RunSpec) -> bool:
         return self._work.expected_s(spec) < self._work.within_s() + self._work.overtime_s
 
-    def _start_job(self, run: Planned) -> Job:
+    def _start_job(self, run: Planned, *, is_alone: bool = False) -> Job:
         """Report that a run starts, and return the job that executes it."""
         run = replace(run, spec=self._recoveries.with_recovery_time(run.spec))
         program = self._program_names.get(run.spec.bin or "", "")
@@ -457,18 +362,19 @@ class CampaignRunner:
             program=program,
             # Few of a hunt's valid runs are ever read.
             reports_valid=keep == "all" or not self._is_real_hunt,
+            is_alone=is_alone,
         )
 
     # Handling a job's result
 
-    def _review_result(self, job: Job | Batch, result: Any) -> None:
+    def _review_result(self, ended: Ended) -> None:
         """Accept the result of a job, unless other clusters or the end of the time may have caused it."""
-        shared = self._release_cluster(job, result)
+        job, result, shared = ended.job, ended.result, ended.shared
         if isinstance(job, Batch):
             self._accept_result(job, result)
             return
         reason_to_ignore = self._work.attempt_ended(job, result, shared=shared)
-        self._failed_starts.restore_limit(job, result, shared=shared)
+        self._failed_starts.restore_limit(ended)
         first_attempt = self._doubtful.pop(job.planned.number, None)
         if first_attempt is not None and doubtful_runs.stays_unconfirmed(first_attempt.entry, result):
             shutil.rmtree(job.folder, ignore_errors=True)
@@ -479,8 +385,8 @@ class CampaignRunner:
         elif reason_to_ignore:
             node_data.delete(Path(job.folder))
             self._end_without_entry(job, reason_to_ignore)
-        elif isinstance(result, JobError) and result.may_be_crowded and shared:
-            notice = self._failed_starts.add(job, result)
+        elif ended.may_be_crowded:
+            notice = self._failed_starts.add(ended)
             self.progress.note(notice, ended=job.relative)
         elif isinstance(result, Entry) and shared and self._needs_rerun(job, result):
             self._postpone(job, result)
@@ -488,17 +394,6 @@ class CampaignRunner:
             if first_attempt is not None:
                 doubtful_runs.explain_rerun(result, first_attempt.entry)
             self._accept_result(job, result)
-
-    def _release_cluster(self, job: Job | Batch, result: Any) -> bool:
-        """Note that a job's cluster has ended, and return whether it shared the machine with other clusters."""
-        was_in_worker = self._runs_in_workers.pop(job.name, None) is not None
-        ran_beside_guests = was_in_worker and self.machine.has_guests
-        typical_use = None  # A run that takes all the CPU it can get is not typical.
-        if isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec):
-            typical_use = result.use
-        self.clusters.guests = self.machine.guests
-        ran_beside_own_runs = self.clusters.end(job.name, typical_use)
-        return ran_beside_own_runs or ran_beside_guests
 
     def _needs_rerun(self, job: Job, entry: Entry) -> bool:
         if not is_doubtful(entry, job.spec):

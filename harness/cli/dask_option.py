@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
-from harness.executing.jobs import WorkerPool
 from harness.executing.planned_run import CLUSTERS_MAX
+from harness.executing.worker_pool import WorkerPool
 lazy from harness.campaigns.dask.cluster import DaskCluster
 
 DaskOption = Annotated[
@@ -16,22 +16,12 @@ DaskOption = Annotated[
         "--dask", help="Execute runs on the Dask cluster at this address.", metavar="tls://HOST:PORT"
     ),
 ]
-FittingClustersOption = Annotated[
-    int | None,
-    typer.Option(
-        min=1,
-        max=CLUSTERS_MAX,
-        help="Number of real clusters at once (default: as many as fit).",
-        metavar="N",
-    ),
-]
 ClustersOption = Annotated[
     int | None,
     typer.Option(
         min=1,
         max=CLUSTERS_MAX,
-        help="Number of parallel runs on real clusters. By default, campaigns use 1 and hunts use as many "
-        "as CPU and memory allow.",
+        help="Number of real clusters at once (default: as many as fit).",
         metavar="N",
     ),
 ]

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, console, open_store, say
-from harness.cli.dask_option import FittingClustersOption
+from harness.cli.dask_option import ClustersOption
 from harness.cli.gate import PROTOCOL_MINUTES
 from harness.cli.project_flags import in_project
 from harness.cli.run_flags import stated_fields, with_flags
@@ -80,7 +80,7 @@ def doctor(
         float | None,
         typer.Option(min=0.01, max=10_000, help="The gate's budget, to compare with its needs.", metavar="N"),
     ] = None,
-    clusters: FittingClustersOption = None,
+    clusters: ClustersOption = None,
     strict: Annotated[
         bool, typer.Option("--strict", help="Exit with 2 if a missing fault would make a pass weak.")
     ] = False,

@@ -27,7 +27,7 @@ from harness.cli.common import (
     say,
     say_if_uncompiled,
 )
-from harness.cli.dask_option import DaskOption, FittingClustersOption
+from harness.cli.dask_option import ClustersOption, DaskOption
 from harness.cli.project_flags import in_project
 from harness.cli.result_files import ResultFiles
 from harness.cli.run_flags import stated_fields, with_flags
@@ -149,7 +149,7 @@ def gate(
     nemesis: Annotated[
         list[str] | None, typer.Option(help="Hunt only with these faults; repeatable.", metavar="NAMES")
     ] = None,
-    clusters: FittingClustersOption = None,
+    clusters: ClustersOption = None,
     min_runs: Annotated[
         int | None,
         typer.Option(min=0, help="Valid runs that a pass needs (default for a protocol: 300).", metavar="N"),

@@ -101,7 +101,7 @@ class _Printer(HuntObserver):
         for missing in uninjected(scheduler.space, {}):
             say(f"this hunt can find failures, but cannot pass without {', '.join(missing.names)}", "yellow")
         if scheduler.real_base is not None:
-            detail(scheduler.clusters.in_words())
+            detail(scheduler.admission.in_words(scheduler.real_base))
         else:
             say_if_uncompiled()
 

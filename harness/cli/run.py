@@ -209,7 +209,7 @@ def _distinct_failures(runner: CampaignRunner, jobs: int, *, shrink: bool) -> It
         first_runs,
         CAMPAIGN_S,
         jobs=jobs,
-        clusters=runner.clusters.limit,
+        admission=runner.admission,
         progress=progress_reporter,
     )
 

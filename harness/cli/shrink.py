@@ -14,7 +14,6 @@ import typer
 
 from harness.campaigns.output.time_left import left_text
 from harness.campaigns.results.journal import read_journal
-from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.cli import guest_replay
 from harness.cli.common import DEFAULT_STORE, StoreOption, VerboseOption, detail, open_store, say
 from harness.cli.gate_versions import with_gate_versions
@@ -22,6 +21,7 @@ from harness.cli.replay import run_folder
 from harness.cli.run_output import command_for, say_lines, say_report
 from harness.diagnosis.console import Room, brief, run_headline
 from harness.errors import VERDICT_CODES, UsageError
+from harness.executing.admission import Admission
 from harness.inspecting.inspection import record_steps
 from harness.planning import working_build
 from harness.planning.rounds import rounds_of
@@ -86,11 +86,10 @@ def shrink(
     absolute, until = folder.absolute(), began + minutes * 60 - (0.0 if whole.simulated else CLOSING_S)
     journal = read_journal(folder.resolve().parent.parent)[1]
     use = next((entry.use for entry in journal if Path(entry.folder).name == folder.resolve().name), None)
-    with (
-        in_original_directory(made_by),
-        progress_reporter(until) as on_progress,
-        clusters_for(whole, jobs, use) as clusters,
-    ):
+    clusters = Admission(jobs)
+    if use is not None:
+        clusters.capacity.add_use(whole, use)
+    with in_original_directory(made_by), progress_reporter(until) as on_progress:
         smallest, outcome = make_small(
             absolute, jobs or os.cpu_count() or 1, on_progress, until=until, clusters=clusters
         )

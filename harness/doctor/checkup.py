@@ -19,11 +19,11 @@ from checkers import history
 from harness.doctor import fault_trials, gate_time
 from harness.doctor.rows import Row, Status, has_problem
 from harness.errors import HarnessError, UsageError
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.executor import ALONE, Executor
 from harness.executing.jobs import Job, JobError, attempt
 from harness.executing.planned_run import Planned
-from harness.executing.tickets import Admission
 from harness.gating.real.versions.system_and_budget import Subject
 from harness.gating.results.minimum_work import MinimumWork
 from harness.hunting.preparing import setup_mistakes

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.executing.admission import most_clusters
+from harness.executing.admission import Admission
 from harness.gating.real.asking.smoke_runs import FirstRuns
-from harness.gating.real.executing.runs import PAIR, Runs, Workers
+from harness.gating.real.executing.runs import Runs
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import Choices, Subject
@@ -34,7 +34,8 @@ def subject_of(
 
 def separate(subject: Subject, directory: Path, prepared: Prepared, until: float) -> None:
     """Make a gate's first runs. Raises UsageError if a version runs other files than its own."""
-    with Workers(min(PAIR, subject.choices.clusters or PAIR, most_clusters(subject.spec))) as pool:
-        runs = Runs(pool, directory / "versions", until)
+    with Runs(
+        Admission(subject.choices.clusters, prepared.space.system), directory / "versions", until
+    ) as runs:
         bench = Bench(subject, prepared, runs, Attribution(subject, runs, set(), lambda _: None))
         FirstRuns(bench, subject.spec.seed, lambda _: None).run()

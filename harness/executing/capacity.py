@@ -23,10 +23,8 @@ UNLIMITED_RATE = 1e6
 CPU_SHARE = 0.75
 """At first, clusters may fill the CPUs up to this share. The rest absorbs their bursts, such as starts and checks."""
 CPU_SHARE_MIN, CPU_SHARE_MAX = 0.5, 0.9
-STARVED_FACTOR = 0.85
-"""A starved run lowers the share by this factor."""
-UNSTARVED_STEP = 0.005
-"""Any other run raises the share by this much, so that it takes about twenty to make up for a starved one."""
+STARVED_STEP, UNSTARVED_STEP = -0.03, 0.002
+"""Each run changes the share by one of these steps, so it settles where one run in sixteen is starved."""
 BUSY_SHARE = 0.25
 """Even if other programs leave no CPU idle, clusters may use this share of the CPUs."""
 MEMORY_SHARE = 0.5
@@ -90,6 +88,13 @@ class _Sample(NamedTuple):
     """The clusters so far were expected to use this much CPU time."""
 
 
+class _Window(NamedTuple):
+    """The mean numbers of CPUs that were lately idle, and that the clusters were expected to need."""
+
+    idle: float
+    needed: float
+
+
 class Capacity:
     """What clusters need, and what the ``machine`` has for them."""
 
@@ -114,7 +119,7 @@ class Capacity:
 
     def adapt(self, *, was_starved: bool) -> None:
         """Fill the CPUs less after a run that was starved beside others, and a little more after any other."""
-        share = self._share * STARVED_FACTOR if was_starved else self._share + UNSTARVED_STEP
+        share = self._share + (STARVED_STEP if was_starved else UNSTARVED_STEP)
         self._share = min(CPU_SHARE_MAX, max(CPU_SHARE_MIN, share))
 
     def similar_uses(self, spec: RunSpec) -> list[tuple[RunSpec, Use]]:
@@ -157,13 +162,32 @@ class Capacity:
         Whatever the CPUs have lately done beyond the clusters' estimated needs is deducted. That may be other
         programs, a container engine, or clusters that need more than was thought.
         """
+        if (window := self._window()) is None:
+            return self.cores_if_idle
+        reserve = (1 - self._share) * self.cores
+        available = window.idle + window.needed - reserve
+        return min(self.cores_if_idle, max(BUSY_SHARE * self.cores, available))
+
+    def bears_growth(self, factor: float) -> bool:
+        """Return whether the CPUs would be within their share if all their recent work grew by this factor."""
+        window = self._window()
+        return window is None or factor * (self.cores - min(self.cores, window.idle)) <= self.cores_if_idle
+
+    def _window(self) -> _Window | None:
         first, last = self._samples[0], self._samples[-1]
         if self.remote_machines or first is last or not last.idle_s:
-            return self.cores_if_idle
-        unclaimed_s = last.idle_s - first.idle_s + last.needed_s - first.needed_s
-        reserve = (1 - self._share) * self.cores
-        available = unclaimed_s / (last.time_s - first.time_s) - reserve
-        return min(self.cores_if_idle, max(BUSY_SHARE * self.cores, available))
+            return None
+        length_s = last.time_s - first.time_s
+        return _Window((last.idle_s - first.idle_s) / length_s, (last.needed_s - first.needed_s) / length_s)
+
+    def fitting(self, cores: float, spec: RunSpec) -> int:
+        """Return how many clusters like this fit on so many CPUs.
+
+        The last may take half its need from the reserve, or the CPUs would on average be emptier than their share.
+        """
+        need = self.cores_needed(spec)
+        reserve = self.cores * self.machines - self.cores_if_idle
+        return int((cores + min(need / 2, reserve)) / need)
 
     def most(self, spec: RunSpec, running: int) -> int:
         """Return how many clusters like this the memory can hold, within a limit that rises with each run."""

@@ -1,14 +1,14 @@
-"""Executes runs, simulated or real, here or on Dask, as many at once as ``tickets.py`` allows."""
+"""Executes runs, simulated or real, here or on Dask, as many at once as ``admission.py`` allows."""
 
 from __future__ import annotations
 
 import math
 import time
-from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import ExitStack
+from concurrent.futures import Future
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial
+from itertools import starmap
 from pathlib import Path
 from threading import Thread
 from typing import Any, NamedTuple, Self
@@ -16,11 +16,12 @@ from typing import Any, NamedTuple, Self
 from msgspec.structs import replace
 
 from harness.alarms import repeating
+from harness.executing.admission import POLL_S, Admission, Priority, Ticket
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.jobs import Batch, DiedError, Job, JobError, Metered, attempt, standalone_job
+from harness.executing.job_stream import JobStream, WaitingJob
+from harness.executing.jobs import Batch, Job, JobError, Metered, attempt, standalone_job
 from harness.executing.planned_run import CLUSTERS_MAX
-from harness.executing.tickets import POLL_S, Admission, Priority, Ticket
-from harness.executing.worker_pool import TRIES, LocalPool, WorkerPool, after_deaths
+from harness.executing.worker_pool import LocalPool, WorkerPool
 from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 
@@ -53,36 +54,6 @@ class Ended(NamedTuple):
         return self.shared and isinstance(self.result, JobError) and self.result.may_be_crowded
 
 
-class _Started(NamedTuple):
-    job: Job | Batch
-    ticket: Ticket
-    pool: WorkerPool | None
-    """This is None if the job executes in this process."""
-
-
-class _Feed:
-    """The jobs of one call of ``Executor.results`` that wait for room, and the function that supplies more."""
-
-    def __init__(self, next_job: Callable[[], Job | Batch | None], like: RunSpec | None) -> None:
-        self.has_more = True
-        self.waiting: deque[tuple[Job | Batch, float]] = deque()
-        """Each job has the monotonic time since which it has been waiting."""
-        self.deaths: Counter[str] = Counter()
-        self._next_job = next_job
-        self._like = self._last = like
-
-    def refill(self, has_room: Callable[[RunSpec], bool]) -> None:
-        """Take a job only when it is likely to start at once, because a hunt plans each for the time that is left."""
-        like = self._like or self._last
-        if self.waiting or not self.has_more or (like is not None and not has_room(like)):
-            return
-        if (job := self._next_job()) is None:
-            self.has_more = False
-        else:
-            self._last = job.spec
-            self.waiting.append((job, time.monotonic()))
-
-
 class Executor:
     """Executes jobs in workers, which start when they are needed. Leaving the ``with`` block cuts off any runs.
 
@@ -106,6 +77,7 @@ class Executor:
         self._remote = remote
         self._is_isolated = is_isolated
         self._has_exited = False
+        self._streams: list[JobStream] = []
         self._closing = ExitStack()
 
     def __enter__(self) -> Self:
@@ -117,6 +89,12 @@ class Executor:
     def __exit__(self, *_: object) -> None:
         self._has_exited = True
         self._closing.close()
+        # Another executor may go on with the same admission.
+        for stream in self._streams:
+            for started in stream.under_way.values():
+                self.admission.release(started.ticket)
+        if self._remote is not None:
+            self.admission.capacity.remote_machines = 0
 
     def stop(self) -> None:
         """Cut off all runs, also those of executors that share the admission. May be called from any thread."""
@@ -177,14 +155,15 @@ class Executor:
         for ended in self.results(partial(next, iter(jobs), None)):
             if ended.may_be_crowded:
                 self.admission.halve(ended.ticket)
-                crowded.append((ended, time.monotonic()))
+                crowded.append((WaitingJob(ended.job, time.monotonic()), ended.result))
             else:
                 yield ended
-        for first, failed_at in crowded:
-            job = _after_waiting(first.job, failed_at)
+        for waiting, first_error in crowded:
+            job = waiting.begun()
+            assert isinstance(job, Job)
             job = replace(job, folder=job.folder + ALONE, relative=job.relative + ALONE, is_alone=True)
             for ended in self.results(partial(next, iter([job]), None)):
-                yield ended._replace(first_error=first.result)
+                yield ended._replace(first_error=first_error)
 
     def results(
         self,
@@ -202,70 +181,54 @@ class Executor:
         seconds for which others have left no room for any job.
         """
         patience_s = patience_s or PATIENCE_S
-        feed, under_way = _Feed(next_job, like), dict[Future[Any], _Started]()
-        last_news = time.monotonic()
+        stream, last_spec = JobStream(self.admission), like
+        self._streams.append(stream)
+        has_more, last_news = True, time.monotonic()
         while not self.admission.is_closed:
-            for future in [future for future in under_way if future.done()]:
-                if ended := self._collect(under_way.pop(future), future, feed):
-                    yield ended
-                feed.has_more, last_news = True, time.monotonic()
-            started = self._admit_next(feed)
-            if started is not None and started.pool is not None:
-                under_way[self._begin(started.pool, started.job, started.ticket)] = started
-            elif started is not None:
-                with repeating(patience_s, waiting):
-                    ended = self._execute_here(started.job, started.ticket)
-                yield ended
-                feed.has_more, last_news = True, time.monotonic()
-            elif under_way:
-                wait(under_way, POLL_S, FIRST_COMPLETED)
-            elif feed.has_more:
-                time.sleep(POLL_S)
-                on_blocked(POLL_S)
-            else:
+            # A job is taken only when it is likely to start, because a hunt plans each for the time that is left.
+            if has_more and not stream.waiting and (last_spec is None or self.has_room(like or last_spec)):
+                job = next_job()
+                has_more = job is not None
+                if job is not None:
+                    last_spec = job.spec
+                    stream.waiting.append(WaitingJob(job, time.monotonic()))
+            if not (has_more or stream.waiting or stream.under_way):
                 return
+            for ended in self._advance(stream, repeating(patience_s, waiting), on_blocked):
+                stream.suspend()
+                yield ended
+                has_more, last_news = True, time.monotonic()
             if time.monotonic() - last_news > patience_s:
                 last_news = time.monotonic()
                 waiting()
                 if self._remote is not None:
                     self._remote.capacity()  # The call makes the pool notice workers that have left.
 
-    def _admit_next(self, feed: _Feed) -> _Started | None:
-        feed.refill(self.has_room)
-        if not feed.waiting:
-            return None
-        job, since = feed.waiting[0]
-        pool, most = self._place(job.spec, is_alone=isinstance(job, Job) and job.is_alone)
-        ticket = Ticket([job.spec], most=most)
-        if not self.admission.try_admit(ticket):
-            return None
-        feed.waiting.popleft()
-        return _Started(_after_waiting(job, since) if isinstance(job, Job) else job, ticket, pool)
+    def _advance(
+        self, stream: JobStream, heartbeat: AbstractContextManager[None], on_blocked: Callable[[float], None]
+    ) -> Iterator[Ended]:
+        """Start the first waiting job if there is room for it. Otherwise wait a moment for results."""
+        if stream.waiting:
+            job = stream.waiting[0].job
+            pool, most = self._place(job.spec, is_alone=isinstance(job, Job) and job.is_alone)
+            ticket = Ticket([job.spec], most=most)
+            if self.admission.try_admit(ticket):
+                if pool is None:
+                    yield self._execute_here(stream.waiting.popleft().begun(), ticket, heartbeat)
+                else:
+                    stream.begin(stream.waiting.popleft(), ticket, pool)
+                return
+        if stream.under_way:
+            yield from starmap(self._ended, stream.collect())
+        else:
+            time.sleep(POLL_S)
+            on_blocked(POLL_S)
 
-    def _begin(self, pool: WorkerPool, job: Job | Batch, ticket: Ticket) -> Future[Any]:
-        future = pool.begin(job)
-        # Its room must become free even if nobody collects the result.
-        future.add_done_callback(lambda _: self.admission.release(ticket))
-        return future
-
-    def _collect(self, started: _Started, future: Future[Any], feed: _Feed) -> Ended | None:
-        """Return the result of a job in a worker. If the worker has died, queue the job again instead."""
-        job, ticket, pool = started
-        assert pool is not None
-        self.admission.release(ticket)
+    def _execute_here(
+        self, job: Job | Batch, ticket: Ticket, heartbeat: AbstractContextManager[None]
+    ) -> Ended:
         try:
-            result = pool.result_of(job, future)
-        except DiedError as error:
-            feed.deaths[job.name] += 1
-            if feed.deaths[job.name] < TRIES:
-                feed.waiting.appendleft((job, time.monotonic()))
-                return None
-            result = after_deaths(error)
-        return self._ended(job, result, ticket)
-
-    def _execute_here(self, job: Job | Batch, ticket: Ticket) -> Ended:
-        try:
-            with cut_off_when(lambda: self.admission.is_closed):
+            with heartbeat, cut_off_when(lambda: self.admission.is_closed):
                 return self._ended(job, attempt(job), ticket)
         finally:
             self.admission.release(ticket)
@@ -278,38 +241,39 @@ class Executor:
     def submit(
         self, jobs: Sequence[Job | Batch], priority: Priority = Priority.COMPARISON
     ) -> list[Future[Ended]]:
-        """Start jobs together in local workers, once it is their turn. Any thread may call this."""
+        """Start jobs together in local workers, once it is their turn, unless all their futures are cancelled.
+
+        Any thread may call this.
+        """
         specs = [job.spec for job in jobs]
         ticket = Ticket(specs, priority, self._most_here(specs[0]))
         futures = [Future[Ended]() for _ in jobs]
 
+        def is_cancelled() -> bool:
+            return self._has_exited or all(future.cancelled() for future in futures)
+
         def execute() -> None:
             try:
-                results = self._execute_together(jobs, ticket)
+                results = self._execute_together(jobs, ticket, is_cancelled)
             except Exception as error:  # noqa: BLE001 (the futures raise it)
-                for future in futures:
+                for future in filter(Future.set_running_or_notify_cancel, futures):
                     future.set_exception(error)
-            else:
-                for future, job, result in zip(futures, jobs, results, strict=True):
+                return
+            for future, job, result in zip(futures, jobs, results, strict=True):
+                if future.set_running_or_notify_cancel():
                     future.set_result(self._ended(job, result, ticket))
 
-        for future in futures:
-            future.set_running_or_notify_cancel()
         self.admission.enqueue(ticket)
         Thread(target=execute, name="splitbrain-submission", daemon=True).start()
         return futures
 
-    def _execute_together(self, jobs: Sequence[Job | Batch], ticket: Ticket) -> list[Any]:
-        since = time.monotonic()
-        if not self.admission.await_turn(ticket, lambda: self._has_exited):
+    def _execute_together(
+        self, jobs: Sequence[Job | Batch], ticket: Ticket, is_cancelled: Callable[[], bool]
+    ) -> list[Any]:
+        waiting = [WaitingJob(job, time.monotonic()) for job in jobs]
+        if not self.admission.await_turn(ticket, is_cancelled):
             return [NOT_BEGUN] * len(jobs)
         try:
-            jobs = [_after_waiting(job, since) if isinstance(job, Job) else job for job in jobs]
-            return self._local.together(jobs, ticket.size)
+            return self._local.together([job.begun() for job in waiting], ticket.size)
         finally:
             self.admission.release(ticket)
-
-
-def _after_waiting(job: Job, since: float) -> Job:
-    """Deduct the wait since this monotonic time from the time that a job has."""
-    return replace(job, within_s=job.within_s - (time.monotonic() - since))

@@ -1,7 +1,4 @@
-"""Defines a job, executes one in the current process, and submits many to a worker pool.
-
-The pools are in ``worker_pool.py`` (local processes) and ``dask/cluster.py``.
-"""
+"""Defines a job, and executes one in the current process."""
 
 from __future__ import annotations
 
@@ -9,25 +6,20 @@ import math
 import shutil
 import time
 import traceback
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import AbstractContextManager, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from types import TracebackType
-from typing import Any, NamedTuple, Protocol, Self
+from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.alarms import repeating
 from harness.errors import UsageError
 from harness.executing.entries.journal_entry import CONTROL, Control, Entry
 from harness.executing.entries.run_entry import fill_entry
 from harness.executing.entries.starved_failures import is_doubtful
 from harness.executing.planned_run import Keep, Limits, Planned, has_faults, without_faults
-from harness.executing.shared_machine import SharedMachine
 from harness.executing.time_and_memory_limits import SpentError, within
-from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
 from harness.live.remote.port import UnknownOutcomeError
@@ -44,11 +36,6 @@ lazy from harness.report import run_report
 lazy from harness.running import run as running
 lazy from harness.running.run import Outcome
 
-PATIENCE_S = 60.0
-"""If no run ends for this many seconds, the display is told that the campaign is still waiting."""
-TRIES = 3
-"""A job whose worker process dies is tried this many times in all."""
-
 
 class Job(msgspec.Struct, frozen=True):
     """A run to execute, with its directory and its limits."""
@@ -60,8 +47,6 @@ class Job(msgspec.Struct, frozen=True):
     """This is ``folder`` relative to the campaign's directory."""
     keep: Keep
     limits: Limits = Limits()
-    delay_s: float = 0.0
-    """A run on a real cluster waits this long before it starts."""
     within_s: float = math.inf
     """A run on a real cluster is cut off this long after the job began."""
     program: str = ""
@@ -83,13 +68,7 @@ class Job(msgspec.Struct, frozen=True):
 
 
 def standalone_job(
-    spec: RunSpec,
-    parent: Path,
-    name: str,
-    *,
-    delay_s: float = 0.0,
-    within_s: float = math.inf,
-    is_explained: bool = True,
+    spec: RunSpec, parent: Path, name: str, *, within_s: float = math.inf, is_explained: bool = True
 ) -> Job:
     """Return the job of a run that belongs to no campaign. It keeps all its files in ``parent / name``."""
     planned = Planned(number=0, cell=0, group="", expect="valid", spec=spec)
@@ -98,7 +77,6 @@ def standalone_job(
         folder=str(parent / name),
         relative=name,
         keep="all",
-        delay_s=delay_s,
         within_s=within_s,
         is_explained=is_explained,
     )
@@ -196,7 +174,6 @@ def make(job: Job, directory: Path) -> Entry:
         outcome = running.execute(spec, directory, report=False)
     else:
         node_data.delete(directory)  # An earlier try, whose worker died, had nodes at other addresses.
-        cut_off.sleep(job.delay_s if spec.traits.can_starve else 0.0)
         campaign_directory = Path(job.folder.removesuffix(job.relative))
         crash_points_file = tally_file(campaign_directory, spec.system)
         cpu_before_s = reaped_cpu_s()
@@ -280,7 +257,7 @@ def _delete_large_files(spec: RunSpec, directory: Path) -> None:
 def _execute_control(job: Job, directory: Path) -> Control:
     """Repeat an expected failure without its faults, to see whether it needs them."""
     planned = msgspec.structs.replace(job.planned, spec=without_faults(job.spec))
-    job = msgspec.structs.replace(job, planned=planned, delay_s=0.0)
+    job = msgspec.structs.replace(job, planned=planned)
     entry = guarded(job, partial(make, job, directory))
     if isinstance(entry, JobError):
         return Control("unknown", why=entry.message)
@@ -312,105 +289,5 @@ def write_report(entry: Entry, directory: Path) -> None:
         run_report(directory)
 
 
-def heartbeat(beat: Callable[[], None]) -> AbstractContextManager[None]:
-    """Call ``beat`` every ``PATIENCE_S`` during the block, so that the display moves even if no run ends."""
-    return repeating(PATIENCE_S, beat)
-
-
 class DiedError(Exception):
     """A worker process died while executing a run."""
-
-
-class WorkerPool(Protocol):
-    """A pool of worker processes that execute runs. Leaving the ``with`` block shuts it down."""
-
-    def __enter__(self) -> Self: ...
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None: ...
-
-    def capacity(self) -> int:
-        """Return how many runs the pool can currently have in flight."""
-
-    def machines_for(self, spec: RunSpec) -> int:
-        """Return how many of the pool's machines have what this run on a real cluster needs."""
-
-    def begin(self, job: Job | Batch) -> Future[Any]:
-        """Submit a job to a worker."""
-
-    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
-        """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
-
-        Raises DiedError if the worker died, and UsageError if the pool has become unusable.
-        """
-
-
-class RemoteOrLocalPool:
-    """Sends each run on a real cluster to ``remote`` if one of its machines can execute it, else to ``local``."""
-
-    def __init__(self, remote: WorkerPool, local: WorkerPool) -> None:
-        self._remote = remote
-        self._local = local
-        self._pool_by_future: dict[Future[Any], WorkerPool] = {}
-
-    def capacity(self) -> int:
-        self._remote.capacity()  # The call makes the remote pool notice workers that have joined or left.
-        return self._local.capacity()
-
-    def begin(self, job: Job | Batch) -> Future[Any]:
-        pool = self._remote if self._remote.machines_for(job.spec) else self._local
-        future = pool.begin(job)
-        self._pool_by_future[future] = pool
-        return future
-
-    def result_of(self, job: Job | Batch, future: Future[Any]) -> Any:
-        pool = self._pool_by_future.pop(future)
-        return pool.result_of(job, future)
-
-
-def results(
-    pool: WorkerPool | RemoteOrLocalPool,
-    next_job: Callable[[], Job | Batch | None],
-    waiting: Callable[[], None] = lambda: None,
-    machine: SharedMachine | None = None,
-) -> Iterator[tuple[Job | Batch, Any]]:
-    """Submit jobs to a worker pool, and yield each job with its result as it completes.
-
-    ``next_job`` returns None if it has no job now, and is called again after each result. The iteration ends when it
-    has none and no job is in progress. ``waiting`` is called when no result has come for ``PATIENCE_S``.
-
-    If the jobs share a ``machine``, ``next_job`` is also called when a cluster becomes free there, and the iteration
-    ends when the machine is closed.
-    """
-    in_progress: dict[Future[Any], tuple[Job | Batch, int]] = {}  # Each job has its number of attempts.
-    while machine is None or not machine.is_closed:
-        # A vacancy is a future that completes when another user of the machine frees a cluster.
-        vacancies = [] if machine is None else [machine.vacancy()]
-        capacity = pool.capacity()
-        while len(in_progress) < capacity:
-            job = next_job()
-            if job is None:
-                break
-            in_progress[pool.begin(job)] = (job, 1)
-        if not in_progress:
-            return
-        done, _ = wait([*in_progress, *vacancies], PATIENCE_S, FIRST_COMPLETED)
-        if not done:
-            waiting()
-        for future in done.difference(vacancies):
-            job, attempts = in_progress.pop(future)
-            try:
-                result = pool.result_of(job, future)
-            except DiedError as error:
-                if attempts < TRIES:
-                    in_progress[pool.begin(job)] = (job, attempts + 1)
-                    continue
-                result = JobError(f"{error} (tried {TRIES} times)", traceback="")
-            yield job, result
-
-
-def results_by_name(pool: WorkerPool, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
-    """Execute runs, at the same time if the pool has room, and return the result for each job's name."""
-    remaining = iter(jobs)
-    return {job.name: result for job, result in results(pool, lambda: next(remaining, None))}

@@ -23,6 +23,7 @@ from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
 from harness.executing.jobs import Batch, DiedError, Job, JobError, attempt
+from harness.executing.planned_run import CLUSTERS_MAX
 from harness.live.cut_off import cut_off_when
 from harness.live.faults import lazyfs
 from harness.live.forking import Forked, ForkServer
@@ -202,7 +203,7 @@ class LocalPool:
     Pools may share a ``warm_server``. The server counts its users, and stops when the last one exits.
     """
 
-    def __init__(self, runs: int, server: ForkServer | None = None) -> None:
+    def __init__(self, runs: int = CLUSTERS_MAX, server: ForkServer | None = None) -> None:
         self._runs = runs
         self._closing = ExitStack()
         if is_linux():

@@ -27,8 +27,8 @@ from harness.campaigns.output.campaign_json import State
 from harness.campaigns.results.hunt_coverage import Tried
 from harness.campaigns.runner import CampaignRunner
 from harness.errors import UsageError
-from harness.executing.jobs import WorkerPool
 from harness.executing.planned_run import Limits
+from harness.executing.worker_pool import WorkerPool
 from harness.failures.known import Known
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing import preparation
@@ -230,7 +230,7 @@ def _collect_failures(
         runs,
         time_s,
         jobs=request.jobs,
-        clusters=request.bounds.clusters,
+        admission=runner.admission,
         report=request.reports,
         progress=observer.shrinking_one,
     ):

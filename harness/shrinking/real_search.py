@@ -11,19 +11,24 @@ import math
 import shutil
 import time
 from collections import Counter
-from collections.abc import Callable, Container
-from concurrent.futures import FIRST_COMPLETED, Future, wait
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from harness.diagnosis.identity import Identity
-from harness.live import cut_off
-from harness.live.cut_off import CutOffError, cut_off_when
+from harness.diagnosis.severity import timing_signatures
+from harness.executing.entries.starved_failures import is_overloaded, is_timing
+from harness.executing.executor import Executor
+from harness.executing.jobs import Batch, Metered
+from harness.live.cut_off import cut_off_when
+from harness.live.leftovers import scratch_prefix
 from harness.planning.guest import with_timing
 from harness.planning.plan import is_valid
 from harness.planning.spec import RunSpec
+from harness.running.recording.resource_use import ResourceMeter
+from harness.running.replay import recorded_results
 from harness.shrinking.delta_debugging import FEW_FAULTS
 from harness.shrinking.other_failures import OtherFailures
 from harness.shrinking.real_candidates import Failure, proof_of, size
@@ -45,31 +50,6 @@ Shown = list[str] | None
 """the signs that a run has in common with the failure; None if it has no result"""
 Fails = Callable[[Identity, Path | None, RunSpec], Shown]
 """executes a run, and keeps its files in the folder if it fails"""
-Work = Callable[[float], Shown]
-"""waits so many seconds, and then does that for one run"""
-
-
-class Clusters:
-    """Executes runs on real clusters one at a time, in this process. A subclass executes them side by side."""
-
-    starved = False
-    """whether the other runs may have caused the anomaly of one, by overloading the machine"""
-    timing: Container[str] = ()
-    """the signs of the original run that a slow machine can cause"""
-    _is_busy = False
-
-    def has_room(self) -> bool:
-        return not self._is_busy
-
-    def begin(self, work: Work) -> Future[Any]:
-        future, self._is_busy = Future[Any](), True
-        future.set_result(work(0.0))
-        return future
-
-    def ended(self, future: Future[Any]) -> Shown:
-        self._is_busy = False
-        result: Shown = future.result()
-        return result
 
 
 @dataclass
@@ -113,7 +93,10 @@ class RealSearch:
         self._scratch, self._until = scratch, until
         self._is_exact = spec.traits.has_seeded_timing
         self._steps = [_step(spec, folder, [failure.sign])]
-        self._running: dict[Future[Any], _Attempt] = {}
+        self._timing = timing_signatures(recorded_results(folder))
+        self._is_starved = False
+        """whether the other runs may have caused the anomaly of one, by overloading the machine"""
+        self._running: dict[str, _Attempt] = {}
         self._numbered = self.tried = 0
         self._overhead_s = 0.0
         """the time that the latest attempt took outside its main phase, which follows the machine's load"""
@@ -126,26 +109,34 @@ class RealSearch:
     def run(
         self,
         fails: Fails,
-        clusters: Clusters,
+        executor: Executor,
         on_progress: Callable[[RunSpec, int], None],
         ends: Callable[[], bool],
     ) -> None:
         """Search until no candidate is left, no more runs fit in the time, or ``ends()``."""
-        while True:
-            while clusters.has_room() and not ends() and (spec := self._next()) is not None:
-                self._numbered += 1
-                attempt = _Attempt(spec, self.best, self._scratch / str(self._numbered), time.monotonic())
-                run = partial(fails, self._failure, attempt.folder, spec)
-                self._running[clusters.begin(partial(_work, run, attempt.folder, self._until))] = attempt
-            if not self._running:
-                break
-            for future in wait(self._running, 1.0, FIRST_COMPLETED).done:
-                if (shown := clusters.ended(future)) is not None:
-                    self._ended(self._running[future], shown)
-                elif time.monotonic() > self._until:
-                    self._cut_off(self._running[future])
-                del self._running[future]
+
+        def next_job() -> Batch | None:
+            if ends() or (spec := self._next()) is None:
+                return None
+            self._numbered += 1
+            name = str(self._numbered)
+            attempt = self._running[name] = _Attempt(spec, self.best, self._scratch / name, time.monotonic())
+            run = partial(fails, self._failure, attempt.folder, spec)
+            return Batch(name, partial(_work, run, attempt.folder, self._until), spec)
+
+        def show_progress() -> None:
             on_progress(self.best.spec, self.tried)
+
+        for ended in executor.results(next_job, waiting=show_progress, patience_s=1.0):
+            attempt = self._running.pop(ended.job.name)
+            if isinstance(ended.result, Metered):
+                shown, use = ended.result
+                if shown and ended.shared and is_overloaded(use):
+                    self._is_starved |= is_timing(shown[0], attempt.spec.eventually, self._timing)
+                self._ended(attempt, shown)
+            elif time.monotonic() > self._until:
+                self._cut_off(attempt)
+            show_progress()
         self.complete &= not ends()
 
     def outcome(self) -> Shrunk:
@@ -162,6 +153,7 @@ class RealSearch:
             recurred=best.recurred(sign),
             complete=self.complete,
             run_s=round(self._expected_s(best.spec, max(best.overhead_s, self._overhead_s)), 1),
+            starved=self._is_starved,
             others=self._others.kept,
         )
 
@@ -242,11 +234,11 @@ def _has_fewer(spec: RunSpec, than: RunSpec) -> bool:
     return len(spec.faults) < len(than.faults)
 
 
-def _work(run: Callable[[], Shown], folder: Path, until: float, delay_s: float) -> Shown:
-    """Execute an attempt, perhaps in another process, unless it is stopped."""
-    with cut_off_when(lambda: time.monotonic() > until or folder.with_suffix(".stop").exists()):
-        try:
-            cut_off.sleep(delay_s)
-        except CutOffError:
-            return None
-        return run()
+def _work(run: Callable[[], Shown], folder: Path, until: float) -> Metered | None:
+    """Execute an attempt, perhaps in another process. Return None if it is stopped, or has no result."""
+    with (
+        cut_off_when(lambda: time.monotonic() > until or folder.with_suffix(".stop").exists()),
+        ResourceMeter(scratch_prefix()) as meter,
+    ):
+        shown = run()
+    return None if shown is None else Metered(shown, meter.use)

@@ -8,18 +8,15 @@ If more than two faults remain, the search also tries short runs with other seed
 from __future__ import annotations
 
 import math
-import os
 import shutil
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from functools import partial
-from multiprocessing import get_context, parent_process
 from pathlib import Path
-from threading import Thread
-from typing import Any, Self
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -27,8 +24,11 @@ from msgspec.structs import replace
 from checkers.history import Op, read
 from checkers.result import Anomaly
 from harness.diagnosis.identity import Identity, identities
-from harness.diagnosis.severity import timing_signatures, worst_first
+from harness.diagnosis.severity import worst_first
 from harness.errors import HarnessError, UsageError
+from harness.executing.admission import Admission
+from harness.executing.executor import Ended, Executor
+from harness.executing.jobs import Batch, JobError
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
 from harness.planning.rounds import rounds_of
@@ -36,7 +36,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.report import run_report
 from harness.running import run as running
-from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_failures, recorded_results
+from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_failures
 from harness.shrinking.delta_debugging import (
     FEW_FAULTS,
     fewer_faults,
@@ -47,7 +47,7 @@ from harness.shrinking.delta_debugging import (
     struck_singly,
 )
 from harness.shrinking.experiments import experiment
-from harness.shrinking.real_search import Clusters, RealSearch, Shown
+from harness.shrinking.real_search import RealSearch, Shown
 from harness.shrinking.regression import FILE, regression
 from harness.shrinking.steps import fewest_steps, written_down
 from harness.storage import node_data
@@ -58,7 +58,6 @@ from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
-from splitbrain_loader.names import start_worker
 lazy from harness.inspecting.inspection import activities
 
 TRIES = 1_000
@@ -132,7 +131,7 @@ def never() -> bool:
 
 
 class Search:
-    """A callable that executes candidate runs, ``jobs`` at a time, and returns the first that fails.
+    """A callable that executes candidate runs side by side, and returns the first that fails.
 
     It always returns None after ``tries`` runs in total, or once ``ends()`` returns true.
     """
@@ -140,7 +139,7 @@ class Search:
     def __init__(
         self,
         failure: Identity,
-        jobs: int,
+        executor: Executor,
         on_progress: Callable[[RunSpec, int], None],
         *,
         tries: int = TRIES,
@@ -152,19 +151,11 @@ class Search:
         """
         self._best: RunSpec | None = None
         self._fails = partial(fails, failure, None)
-        self._jobs = jobs
+        self._executor = executor
         self._on_progress = on_progress
         self._tries = tries
         self._ends = ends
         self._outcomes: dict[bytes, Shown] = {}
-        self._pool = ProcessPoolExecutor(jobs, get_context("spawn"), _start_worker) if jobs > 1 else None
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._pool is not None:
-            self._pool.shutdown(cancel_futures=True)
 
     @property
     def tried(self) -> int:
@@ -176,21 +167,16 @@ class Search:
 
     def __call__(self, specs: Iterable[RunSpec]) -> RunSpec | None:
         """Run ``specs`` in parallel. Return the first to fail in input order, which timing cannot change, or None."""
-        source, waiting = iter(specs), deque[tuple[RunSpec, bytes, Future[Shown] | None]]()
+        source, waiting = iter(specs), deque[tuple[RunSpec, bytes, Future[Ended] | None]]()
         while not self.over:
-            while len(waiting) < self._jobs and (spec := next(source, None)) is not None:
+            while len(waiting) < self._executor.jobs and (spec := next(source, None)) is not None:
                 key = msgspec.json.encode(spec)
-                started = (
-                    None
-                    if self._pool is None or key in self._outcomes
-                    else self._pool.submit(self._fails, spec)
-                )
-                waiting.append((spec, key, started))
+                waiting.append((spec, key, None if key in self._outcomes else self._submit(spec)))
             if not waiting:
                 return None
             spec, key, started = waiting.popleft()
             if key not in self._outcomes:
-                self._outcomes[key] = self._fails(spec) if started is None else started.result()
+                self._outcomes[key] = self._fails(spec) if started is None else _shown_by(started.result())
             if self._outcomes[key]:
                 self._best = spec
                 for _, _, other in waiting:
@@ -202,17 +188,19 @@ class Search:
                 return spec
         return None
 
+    def _submit(self, spec: RunSpec) -> Future[Ended] | None:
+        """Give a run to a worker, unless the runs execute one at a time in this process."""
+        if self._executor.jobs == 1:
+            return None
+        [future] = self._executor.submit([Batch("a smaller run", partial(self._fails, spec), spec)])
+        return future
 
-def _start_worker() -> None:
-    start_worker()
-    Thread(target=_exit_with_parent, daemon=True).start()
 
-
-def _exit_with_parent() -> None:
-    """End a worker when the command is killed. Otherwise it would wait for its next run for ever."""
-    if parent := parent_process():
-        parent.join()
-        os._exit(1)
+def _shown_by(ended: Ended) -> Shown:
+    if isinstance(ended.result, JobError):
+        raise HarnessError(f"{ended.job.name}: {ended.result.message}")
+    anomalies: Shown = ended.result
+    return anomalies
 
 
 def shrink(
@@ -224,12 +212,12 @@ def shrink(
     ends: Callable[[], bool] = never,
     report: bool = True,
     until: float = math.inf,
-    clusters: Clusters | None = None,
+    clusters: int | Admission | None = 1,
     failure: Identity | None = None,
 ) -> tuple[Path | None, Shrunk]:
     """Return a smaller failing run's folder (or None) and statistics. Raises UsageError if the run did not fail.
 
-    ``jobs`` simulated runs execute at once, and real ones on ``clusters``. No run begins once ``ends()`` is true, and
+    ``jobs`` simulated runs execute at once, and ``clusters`` real ones. No run begins once ``ends()`` is true, and
     those on real clusters are over by the monotonic time ``until``. ``failure`` defaults to the run's worst.
     """
     spec, _ = load_spec(folder)
@@ -237,24 +225,22 @@ def shrink(
     if failure is None:
         raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
     sign, smallest = failure.sign, shrunk_directory(folder, failure)
-    with Search(
-        failure, jobs, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
-    ) as search:
+    with Executor(jobs) as executor:
+        search = Search(
+            failure, executor, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
+        )
         found = spec if spec.simulated else search(_simulated(spec, folder))
         best = None if found is None else _smallest(found, sign, search)
         outcome = Shrunk(sign=sign, tried=search.tried, complete=not search.over)
     if best is None:
-        clusters = clusters or Clusters()
-        clusters.timing = timing_signatures(recorded_results(folder))
-        with run_scratch() as kept:
+        with run_scratch() as kept, Executor(jobs, clusters) as executor:
             real = RealSearch(as_played(spec, folder), folder, failure, Path(kept), until)
-            real.run(fails, clusters, on_progress, lambda: ends() or real.tried >= tries)
+            real.run(fails, executor, on_progress, lambda: ends() or real.tried >= tries)
             if real.best.folder != folder:
                 best = real.best.spec
                 shutil.rmtree(smallest, ignore_errors=True)
                 shutil.copytree(real.best.folder, smallest)
         outcome = real.outcome()
-        outcome.starved = clusters.starved
     if best is None or best == spec:
         if report:
             report_with_messages(folder)

@@ -31,9 +31,9 @@ from harness.campaigns.dask.execution import (
 )
 from harness.campaigns.dask.moved_paths import Moves, packed
 from harness.errors import UsageError, one_line
-from harness.executing.jobs import TRIES, Batch, DiedError, Job, with_report
+from harness.executing.jobs import Batch, DiedError, Job, with_report
 from harness.executing.planned_run import CLUSTERS_MAX
-from harness.executing.worker_pool import LocalPool, warm_server
+from harness.executing.worker_pool import TRIES, LocalPool, warm_server
 from harness.planning import cache
 from harness.planning.spec import RunSpec
 

@@ -103,8 +103,8 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria."""
     limits: Limits = Limits()
     """The wall-clock time and memory beyond which a simulated run is unknown."""
-    clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] = 1
-    """How many runs on real clusters execute at once."""
+    clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] | None = None
+    """How many runs on real clusters execute at once; by default, as many as fit."""
     runs: list[Group] | None = None
     """Groups of runs that have settings of their own."""
 

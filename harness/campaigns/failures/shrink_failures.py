@@ -11,12 +11,11 @@ import msgspec
 
 from harness.campaigns.failures.reruns import is_rerun
 from harness.campaigns.results.recurrence import Recurrence
-from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.errors import HarnessError, UsageError
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
 from harness.planning.spec import RunSpec
 from harness.planning.traits import traits_of
-from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
 from harness.storage.shrunk import Shrunk
 from splitbrain_io.printable import printable
@@ -51,13 +50,13 @@ def minimized(
     time_s: float,
     *,
     jobs: int,
-    clusters: int | None,
+    admission: Admission,
     report: bool = True,
     progress: Callable[[], AbstractContextManager[OnProgress]] = no_progress,
 ) -> Iterator[Minimized]:
     """Shrink the ``failures`` in the directory ``campaign`` one by one, dividing ``time_s`` among them.
 
-    ``jobs`` simulated runs or ``clusters`` real ones execute at once; None: as many as the machine has room for.
+    ``jobs`` simulated runs execute at once, and as many real ones as the campaign's ``admission`` allows.
     With ``report``, each smallest run gets an HTML report.
     """
     until = time.monotonic() + time_s
@@ -74,19 +73,17 @@ def minimized(
         share_s = max(equal_share_s, 2 * one_run_s)
         # A run that cannot be shrunk must not make the campaign fail.
         with suppress(UsageError, HarnessError), progress() as on_progress:
-            spec = load_spec(directory)[0]
-            with clusters_for(spec, clusters, run.use) as pool:
-                smallest, outcome = shrink(
-                    directory,
-                    jobs,
-                    on_progress,
-                    until=min(until, now + share_s),
-                    report=report,
-                    clusters=pool,
-                    failure=run.failures[0],
-                )
-                result = Minimized(run, directory, smallest, outcome, failure.status)
-                _add_to_summary(campaign, run, outcome)
+            smallest, outcome = shrink(
+                directory,
+                jobs,
+                on_progress,
+                until=min(until, now + share_s),
+                report=report,
+                clusters=admission,
+                failure=run.failures[0],
+            )
+            result = Minimized(run, directory, smallest, outcome, failure.status)
+            _add_to_summary(campaign, run, outcome)
         yield result
 
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from harness.campaigns.criteria.pass_criteria import Gate
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.executing.admission import SideBySide
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job
 from harness.executing.planned_run import Planned
@@ -29,7 +29,7 @@ class Summary(NamedTuple):
 class WorkSource:
     """Supplies work once a campaign's plan is exhausted. This one has none, and sets no time limit."""
 
-    clusters: SideBySide | None = None
+    admission: Admission | None = None
     """If this is set, it decides how many real clusters run at once, instead of the campaign."""
     real_base: RunSpec | None = None
     """If the generated runs need real clusters, they are variations of these settings."""
@@ -59,6 +59,9 @@ class WorkSource:
 
     def batch_ended(self, batch: Batch, result: object) -> None:
         """Take the result of a batch from ``next``."""
+
+    def blocked(self, seconds: float) -> None:
+        """Note that other users of the admission have left no room for any run for this long."""
 
     def is_over(self) -> bool:
         """Return whether to stop the runs on real clusters that are under way."""

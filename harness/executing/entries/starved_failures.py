@@ -116,13 +116,6 @@ def without_starved(failures: Sequence[Identity], entry: Entry, spec: RunSpec) -
     return [worst, *(failure for failure in others if failure.has_cause or not is_slow(failure.sign))]
 
 
-def is_spoiled(entry: Entry, spec: RunSpec) -> bool:
-    """Return whether a lack of CPU may have cost a run its verdict."""
-    if entry.verdict == "unknown":
-        return _is_starved(entry)
-    return is_doubtful(entry, spec)
-
-
 def _is_starved(entry: Entry) -> bool:
     return entry.use is not None and entry.use.is_starved
 

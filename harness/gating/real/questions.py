@@ -18,14 +18,14 @@ from msgspec.structs import replace
 
 from harness.campaigns.dask.project_copies import Copies, CopyPool
 from harness.errors import UsageError, as_usage_error, one_line
-from harness.executing.admission import most_clusters
+from harness.executing.admission import Admission
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import change_coverage, costs, setup_check
 from harness.gating.real.asking.correctness import RealHunt
 from harness.gating.real.asking.deployment import Deployments
 from harness.gating.real.asking.removed_syncs import SyncComparison
 from harness.gating.real.asking.smoke_runs import FirstRuns
-from harness.gating.real.executing.runs import CLUSTERS_MAX, PAIR, RealRun, Runs, Workers
+from harness.gating.real.executing.runs import PAIR, RealRun, Runs
 from harness.gating.real.failures.repetitions import Attribution
 from harness.gating.real.shared_state import Bench
 from harness.gating.real.versions.system_and_budget import HUNT_SHARE, Subject
@@ -38,6 +38,7 @@ from harness.hunting.search_space import load
 from harness.hunting.search_space.space import SearchSpace
 from harness.hunting.search_space.workload_ranking import telling
 from harness.limitations import Kind, Limitation
+from harness.planning.system_registry import under_test
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from harness.storage.provenance import own_files
@@ -81,10 +82,8 @@ class RealQuestions:
         """Make all runs, and return the answers. Raises UsageError if the base cannot be run."""
         subject = self.subject
         name = subject.spec.name
-        clusters_max = most_clusters(subject.spec)
-        clusters = min(subject.choices.clusters or clusters_max, clusters_max)
-        with Workers(clusters) as pool, ExitStack() as closing:
-            bench = self._set_up_bench(pool)
+        with self._new_runs() as runs, ExitStack() as closing:
+            bench = self._set_up_bench(runs)
             accepted_keys = {line.key for line in self.accepting if line.protocol == name}
             deployments = Deployments(bench, accepted_keys)
             self._try_heavy_load(bench)
@@ -109,12 +108,15 @@ class RealQuestions:
             for question, answer in answers.items()
         ]
 
-    def _set_up_bench(self, pool: Workers) -> Bench:
+    def _new_runs(self) -> Runs:
+        admission = Admission(self.subject.choices.clusters, under_test(self.subject.spec))
+        return Runs(admission, self.directory / "runs", time.monotonic() + FIRST_RUN_S)
+
+    def _set_up_bench(self, runs: Runs) -> Bench:
         """Find the system's workloads and faults, make the first runs, and return what the questions share."""
         subject = self.subject
         name = subject.spec.name
         self.note(f"{name}: finding its workloads and faults")
-        runs = Runs(pool, self.directory / "runs", time.monotonic() + FIRST_RUN_S)
         accepted_failures = acceptance.old_failures(self.accepting, name)
         prepared = self._prepare_for_change()
         attribution = Attribution(subject, runs, accepted_failures, self._note_indented)
@@ -227,32 +229,22 @@ class RealQuestions:
     ) -> Answer:
         """Hunt while another thread compares upgrades, costs and syncs, and return the answer about costs."""
         runs = bench.runs
-        machine = runs.machine
-        upgrade_clusters = max(PAIR, min(CLUSTERS_MAX, machine.limit // 2))
-        fits_beside_hunt = machine.limit > upgrade_clusters
-        # The hunt's runs are long, so it must leave room before it starts. This reservation holds that room
-        # until the other thread has made its own.
-        release_first_reservation = machine.reserve(upgrade_clusters if fits_beside_hunt else 0)
+        fits_beside_hunt = runs.admission.at_once(self.subject.spec) > PAIR
 
         def compare_versions() -> Answer:
             with runs.stopping_on_error():
                 if not fits_beside_hunt:
                     hunt.await_first_turn()
-                # All comparisons need a pair of clusters, and only the upgrades need more.
-                with machine.reserving(PAIR):
-                    with machine.reserving(upgrade_clusters - PAIR):
-                        release_first_reservation()
-                        self._run_upgrades(bench, deployments, upgrade_clusters)
-                    upgrade_failed = self._stops_change(deployments.answer([]))
-                    if upgrade_failed:
-                        costs_answer = skipped.after_failure()
-                    else:
-                        costs_answer = self._compare_costs(bench, tolerances)
-                    hunt.may_saturate = True
-                    is_rejected = upgrade_failed or self._stops_change(costs_answer)
-                    if not is_rejected:
-                        self._compare_syncs(bench)
-                if is_rejected:
+                self._run_upgrades(bench, deployments)
+                upgrade_failed = self._stops_change(deployments.answer([]))
+                costs_answer = (
+                    skipped.after_failure() if upgrade_failed else self._compare_costs(bench, tolerances)
+                )
+                hunt.may_saturate = True
+                is_rejected = upgrade_failed or self._stops_change(costs_answer)
+                if not is_rejected:
+                    self._compare_syncs(bench)
+                else:
                     say("Found a failed upgrade." if upgrade_failed else "Found a slowdown.")
                     hunt.await_first_turn()
                     bench.is_rejected = True
@@ -264,15 +256,14 @@ class RealQuestions:
             hunt.run(self._copies)
             return comparison.result()
 
-    def _run_upgrades(self, bench: Bench, deployments: Deployments, clusters: int) -> None:
-        """Run the upgrades on so many clusters at once."""
+    def _run_upgrades(self, bench: Bench, deployments: Deployments) -> None:
         subject = self.subject
         if not _gets_heavy_load(bench.prepared.space) and _is_worth_comparing(bench):
             # In place of the heavy load, the first pair for costs looks for a failure that needs no fault.
             costs.add_pair(bench, self.seed)
         if subject.base and not subject.is_runtime and _is_worth_comparing(bench):
             with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
-                deployments.run(inquiry, clusters)
+                deployments.run(inquiry)
 
     def _compare_costs(self, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
         space = bench.prepared.space
@@ -287,7 +278,7 @@ class RealQuestions:
 
     def _seconds_for_costs(self, bench: Bench) -> float:
         usual_s = COSTS_SHARE * self.subject.seconds
-        hunt_keeps_half = bench.runs.machine.limit >= 2 * PAIR
+        hunt_keeps_half = bench.runs.admission.at_once(self.subject.spec) >= 2 * PAIR
         if not hunt_keeps_half:
             return usual_s
         left_s = self._deadline - time.monotonic()

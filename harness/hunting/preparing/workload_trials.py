@@ -30,7 +30,6 @@ from harness.errors import HarnessError, UsageError, one_line
 from harness.executing.entries.starved_failures import is_timing
 from harness.hunting.search_space.run_length_for_leases import Expiry
 from harness.hunting.search_space.space import trial_nodes
-from harness.live import cut_off
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.drive import either
@@ -174,11 +173,10 @@ def try_on_one_cluster(
     trials.led |= bool(elections.count())
 
 
-def try_pending(base: RunSpec, trials: Trials, within_s: float, delay_s: float = 0.0) -> Trials:
-    """Try the pending workloads from ``delay_s`` until ``within_s``, and return ``trials`` with the outcome."""
+def try_pending(base: RunSpec, trials: Trials, within_s: float) -> Trials:
+    """Try the pending workloads for up to ``within_s``, and return ``trials`` with the outcome."""
     until = time.monotonic() + within_s
     with suppress(CutOffError), cut_off_when(lambda: time.monotonic() > until):
-        cut_off.sleep(delay_s)
         while trials.pending:
             try_on_one_cluster(base, trials)
     return trials

@@ -12,12 +12,12 @@ from statistics import median
 from checkers.faults import faults
 from checkers.history import read
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.executing.admission import RECENT
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Job
 from harness.executing.planned_run import Planned
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
+from harness.hunting.recipes.real.guest_runs import RECENT
 from harness.hunting.recipes.real.service_runs import grouped, service_run
 from harness.hunting.recipes.recipe import Generated
 from harness.hunting.scheduling.scheduler import ANY_FAILURE, PLANNING_S, Bounds, Goal, Scheduler
@@ -67,11 +67,10 @@ class ApplicationScheduler(Scheduler):
         """Return the first waiting run that would end in time, or else a random one that would."""
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
-        room_s = search_s - self.clusters.wait_s()
         seed = self._seed + self._long_begun
         for names in [*self._waiting] or self._mixtures(seed):
             run = service_run(self.space, names, seed)
-            if self.expected_s(run.spec) <= room_s:
+            if self.expected_s(run.spec) <= search_s:
                 with suppress(ValueError):
                     self._waiting.remove(names)
                 planned = self._planned(Generated(RECIPE, run.spec))
@@ -123,7 +122,7 @@ class ApplicationScheduler(Scheduler):
         waiting = [names for names in self._unfinished if names in self._waiting]
         if not waiting:
             return -math.inf
-        return self.clusters.wait_s() + self._runs_s(self._specs_of(waiting)) + PLANNING_S
+        return self._runs_s(self._specs_of(waiting)) + PLANNING_S
 
     def _specs_of(self, runs: list[list[str]]) -> list[RunSpec]:
         return [service_run(self.space, names, self._seed).spec for names in runs]

@@ -1,8 +1,4 @@
-"""Schedules a hunt on real clusters, where runs are few and slow, so their order and their length matter.
-
-On a busy machine, the hunt runs fewer clusters. With Dask, it multiplies its estimate for one machine by the number
-of machines.
-"""
+"""Schedules a hunt on real clusters, where runs are few and slow, so their order and their length matter."""
 
 from __future__ import annotations
 
@@ -19,7 +15,7 @@ from msgspec.structs import replace
 from checkers.history import read
 from harness.campaigns.failures.reruns import families
 from harness.campaigns.results.hunt_coverage import Tried
-from harness.executing.admission import RECENT, saturates
+from harness.executing.capacity import saturates
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
@@ -89,7 +85,7 @@ class RealScheduler(Scheduler):
         """This tracks the fault types that may keep a cluster from starting, and bars runs from using them."""
         self._next_seed = seed
         """The next run has this seed, unless the seed's faults are not available."""
-        self._overheads_s: deque[float] = deque(maxlen=RECENT)
+        self._overheads_s: deque[float] = deque(maxlen=guest_runs.RECENT)
         """Recent runs spent these times outside their main phases."""
         self._runs_by_workload: Counter[tuple[str, bool]] = Counter()
         """This counts the runs by their workload and by whether they saturate the machine.
@@ -159,15 +155,14 @@ class RealScheduler(Scheduler):
             return self._remaining_trials(search_s)
         if self._large_values_s and first_pass_has_begun_all:
             return self._large_value_trial(search_s)
-        room_s = search_s - self.clusters.wait_s()
-        self._update_state(room_s)
-        return self._plan_next_run(room_s)
+        self._update_state(search_s)
+        return self._plan_next_run(search_s)
 
     def _update_state(self, room_s: float) -> None:
         """Tell the recipes what is possible now, when the next run must end within ``room_s``."""
         state = self._state
         state.barred = self._startup_faults.barred()
-        state.is_saturated = self.clusters.is_saturated or not self._goal.may_saturate()
+        state.is_saturated = self.admission.is_saturated or not self._goal.may_saturate()
         state.spare_s = lambda spec: room_s - self.expected_s(spec)
         is_limited_by_time = self._bounds.runs is None
         state.has_spare_time = (
@@ -193,7 +188,7 @@ class RealScheduler(Scheduler):
     def _rest_of_first_pass_s(self) -> float:
         """Estimate the time for the runs of the first pass that have not begun."""
         total_s = sum(self.expected_s(spec) for spec in self._specs_of(self._state.waiting))
-        return total_s / self.clusters.limit
+        return total_s / self._clusters
 
     def _specs_of(self, runs: Sequence[PassRun]) -> list[RunSpec]:
         return [first_pass.spec_of(self.space, run, self._next_seed) for run in runs]
@@ -204,7 +199,7 @@ class RealScheduler(Scheduler):
     def _first_pass_s(self) -> float:
         if not self._state.waiting and not self._trials.pending:
             return -math.inf
-        return self.clusters.wait_s() + self._runs_s(self._specs_of(self._state.waiting)) + PLANNING_S
+        return self._runs_s(self._specs_of(self._state.waiting)) + PLANNING_S
 
     def _undone(self, runs: list[Entry]) -> Iterator[Limitation]:
         if not self._is_first_pass_over():
@@ -233,7 +228,7 @@ class RealScheduler(Scheduler):
         state.variants.update(spec.disturbances(), first_pass.aimed_variants(self.space, spec))
         state.spent_s[run.recipe] += self.expected_s(spec)
         if saturates(spec):  # Its main phase takes the CPU time of all other clusters too.
-            other_clusters = self.clusters.limit - 1
+            other_clusters = self._clusters - 1
             state.spent_s[run.recipe] += spec.time_limit * other_clusters
         if run.recipe == first_pass.RECIPE:
             self._first_pass.begin(run.number)
@@ -267,7 +262,7 @@ class RealScheduler(Scheduler):
         trials.left_out = {}  # These workloads have already been reported.
         base = self.space.base
         within_s = self.within_s() if self._awaits_first_pass else search_s
-        try_workloads = partial(try_pending, base, trials, within_s, self.clusters.wait_s())
+        try_workloads = partial(try_pending, base, trials, within_s)
         return Batch("trials", try_workloads, base)
 
     def _large_value_trial(self, search_s: float) -> Batch:
@@ -318,7 +313,7 @@ class RealScheduler(Scheduler):
     def run_ended(self, job: Job, entry: Entry) -> bool:
         self._first_pass.end(entry, self._undecided.must_repeat)
         if entry.use and not saturates(job.spec):  # A saturating run was charged in full when it began.
-            self._state.spent_s[job.planned.recipe] += self.clusters.displaced_s(entry.use)
+            self._state.spent_s[job.planned.recipe] += self.admission.displaced_s(self.space.base, entry.use)
         effective_variants = [variant for variant, faults in entry.shapes.items() if faults.effective]
         aimed = first_pass.aimed_variants(self.space, job.spec)
         effective_aimed = [name for name, variant in aimed.items() if variant in effective_variants]

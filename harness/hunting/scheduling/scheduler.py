@@ -26,9 +26,8 @@ from harness.campaigns.results.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.results.starvation import LoadAccount
 from harness.campaigns.scheduling.work_source import Summary, WorkSource
 from harness.diagnosis.identity import Identity
-from harness.executing.admission import SideBySide, most_clusters
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
-from harness.executing.entries.starved_failures import is_spoiled
 from harness.executing.jobs import Batch, Job, JobError
 from harness.executing.planned_run import Planned
 from harness.failures.known import Known
@@ -67,8 +66,8 @@ class Bounds(msgspec.Struct, frozen=True):
     """If this is set, the search generates at most this many short runs."""
     shrink_s: float = 0.0
     """Once a run has failed, this much of ``seconds`` is left for shrinking."""
-    clusters: int | None = 1
-    """This many real clusters run at once. None means as many as the machine has room for."""
+    clusters: int | Admission | None = 1
+    """This many real clusters run at once. None means as many as fit. A gate shares its own admission."""
     completes_first_pass: bool = False
     """If this is true, ``seconds`` grows until the first pass is complete or a run has failed."""
 
@@ -84,6 +83,8 @@ class Goal(msgspec.Struct, frozen=True):
     """This receives the result of every run and of every batch, and says whether to generate no more runs."""
     may_saturate: Callable[[], bool] = lambda: True
     """This says whether a run on a real cluster may now take all the CPU time that it gets."""
+    on_blocked: Callable[[float], None] = lambda _seconds: None
+    """This receives the seconds for which the runs of others have left the hunt without a cluster."""
 
 
 ANY_FAILURE = Goal()
@@ -98,7 +99,7 @@ class Scheduler(WorkSource, ABC):
 
     first: Planned
     """This is the first long run."""
-    clusters: SideBySide
+    admission: Admission
     overtime_s = OVERTIME_S
 
     def __init__(
@@ -108,6 +109,13 @@ class Scheduler(WorkSource, ABC):
         # The space is sent to the workers, which do not need the histories of the observed failures.
         self.space = replace(prepared.space, observed_failures=[])
         self.real_base = None if self.space.base.simulated else self.space.base
+        clusters = bounds.clusters
+        self.admission = (
+            clusters if isinstance(clusters, Admission) else Admission(clusters, self.space.system)
+        )
+        self.admission.start_s = prepared.trials.start_s
+        if prepared.use is not None:
+            self.admission.capacity.add_use(self.space.base, prepared.use)
         self.seeds = (seed,)
         self.retries = Retries()
         self.short = ShortRuns()
@@ -245,9 +253,10 @@ class Scheduler(WorkSource, ABC):
         self._has_attempted = True
         if isinstance(result, JobError):
             self.retries.abandon(job.planned.number)
-        elif isinstance(result, Entry):
-            self.clusters.count(spoiled=shared and is_spoiled(result, job.spec))
         return super().attempt_ended(job, result, shared=shared)
+
+    def blocked(self, seconds: float) -> None:
+        self._goal.on_blocked(seconds)
 
     def extend(self, seconds: float) -> None:
         """Give the hunt more time, because its goal has used some or its first pass needs it."""
@@ -322,10 +331,15 @@ class Scheduler(WorkSource, ABC):
         undecided = [f"{run.why} (see {run.folder})" for run in starved + lost_guest]
         return not_retried + undecided
 
+    @property
+    def _clusters(self) -> int:
+        """How many real clusters are expected to run at once."""
+        return self.admission.at_once(self.space.base)
+
     def _runs_s(self, specs: Iterable[RunSpec]) -> float:
         """Estimate the time for these runs. They share the clusters, but take at least as long as the longest."""
         runs_s = [self.expected_s(spec) for spec in specs]
-        return max([sum(runs_s) / self.clusters.limit, *runs_s])
+        return max([sum(runs_s) / self._clusters, *runs_s])
 
     def _unfinished_pass(self, progress: str, left: Sequence[RunSpec], other_s: float = 0.0) -> Limitation:
         """Say which limit has kept the first pass on real clusters from its runs that are ``left``."""
@@ -355,15 +369,10 @@ class Scheduler(WorkSource, ABC):
         return spec
 
     def _first_run(self, run: Generated) -> Planned:
-        """Plan the first long run, and decide from its size how many clusters fit side by side.
+        """Plan the first long run.
 
         The run is queued only if the hunt begins with it. Otherwise it is generated again when it is due.
         """
-        clusters_max = most_clusters(self.real_base, self.space.system) if self.real_base else 1
-        start_s = self._prepared.trials.start_s
-        self.clusters = SideBySide(
-            self._bounds.clusters, self._prepared.use, clusters_max, start_s, run.spec.nodes
-        )
         begins_with_it = self._bounds.runs != 0 and not self._prepared.space.observed_failures
         if not begins_with_it:
             return Planned(number=0, cell=1, group="", expect="valid", spec=run.spec)

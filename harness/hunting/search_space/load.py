@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from checkers.registry import describe
-from harness.executing.admission import UNLIMITED_RATE
+from harness.executing.capacity import UNLIMITED_RATE
 from harness.hunting.search_space.space import LIVE_NODES, SearchSpace
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec

@@ -63,11 +63,9 @@ class ThreadPool(LocalPool):
 
 def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
     """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
-    monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
     monkeypatch.setattr("harness.executing.executor.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.executing.tickets.GAP_S", (0.0, 0.0))
-    monkeypatch.setattr("harness.executing.tickets.HOLD_S", 0.0)
+    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.executing.admission.HOLD_S", 0.0)
     monkeypatch.setattr("harness.executing.jobs._whole_use", lambda *_: Use(10.0, 1.0, 1, starved))
     monkeypatch.setattr("harness.executing.jobs.write_report", lambda *_: None)
 

@@ -19,8 +19,8 @@ from harness.campaigns.output.campaign_json import State
 from harness.campaigns.results.journal import read_journal
 from harness.campaigns.runner import read_state
 from harness.errors import UsageError
-from harness.executing.jobs import Batch, RemoteOrLocalPool, results
-from harness.executing.worker_pool import LocalPool
+from harness.executing.executor import Executor
+from harness.executing.jobs import Batch
 from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from tests.command_line import Call, refused
@@ -197,12 +197,13 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
     cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     jobs = [Batch("", partial(str, "done"), RunSpec(env="process"))]
-    with dask_cluster.DaskCluster(cluster.scheduler_address) as remote, LocalPool(1) as local:
+    remote = dask_cluster.DaskCluster(cluster.scheduler_address)
+    with Executor(remote=remote) as executor:
         answers = iter([{"tcp://127.0.0.2:1": True}] * 2)
         monkeypatch.setattr(remote, "_abilities", lambda _: next(answers, {}))
-        monkeypatch.setattr("harness.executing.jobs.PATIENCE_S", 0.05)
-        outcomes = results(RemoteOrLocalPool(remote, local), lambda: jobs.pop() if jobs else None)
-        assert [outcome for _, outcome in outcomes] == ["done"]
+        monkeypatch.setattr("harness.executing.executor.PATIENCE_S", 0.05)
+        outcomes = executor.results(lambda: jobs.pop() if jobs else None)
+        assert [ended.result for ended in outcomes] == ["done"]
 
 
 @pytest.mark.nightly

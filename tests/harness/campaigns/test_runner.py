@@ -92,7 +92,9 @@ def test_exit_codes(call: Call, monkeypatch: pytest.MonkeyPatch, verdicts: list[
 
 @pytest.mark.nightly
 def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.executing.jobs.PATIENCE_S", 0.05)  # a worker process takes longer to start
+    monkeypatch.setattr(
+        "harness.executing.executor.PATIENCE_S", 0.05
+    )  # a worker process takes longer to start
     monkeypatch.setattr("splitbrain_io.progress.PROGRESS_INTERVAL_S", 0)
     Path("c.yaml").write_text(
         "name: c\nbaseline: false\ndefaults: {time_limit: 1, rate: 30}\nseeds: {start: 1, count: 2}\n"

@@ -16,7 +16,6 @@ from checkers.result import Verdict
 from harness.campaigns.output.campaign_json import State
 from harness.campaigns.runner import read_state
 from harness.campaigns.scheduling.work_source import WorkSource
-from harness.executing.admission import SideBySide
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.starved_failures import is_doubtful
 from harness.live.errors import StartError
@@ -52,12 +51,14 @@ def test_the_stated_number_runs_at_once(
     assert (code, state.figures.valid) == (0, 4), out
 
 
-def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
+def test_a_campaign_runs_clusters_side_by_side_unless_the_system_allows_one(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     side_by_side(monkeypatch)
+    both = Barrier(2, timeout=30)
+    install(monkeypatch, lambda spec: "valid" if spec.seed > 2 or both.wait() >= 0 else "unknown")
+    assert run(call, CAMPAIGN)[0] == 0
     install(monkeypatch, lambda _: "valid" if is_alone() else "invalid")
-    assert run(call, CAMPAIGN, "--jobs", "4")[0] == 0
     call("init")
     client = Path("splitbrain/client.py")
     own = CAMPAIGN.replace("env:", f"system: {client}, env:") + "clusters: 4\n"
@@ -66,108 +67,6 @@ def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
     assert run(call, own)[0] == 0
     client.write_text(text + '__splitbrain__ = {"max_clusters": 0}\n')
     refused(call("run", "c.yaml"), "max_clusters: ", "got 0")
-
-
-@pytest.mark.parametrize(
-    ("use", "limit"),
-    [
-        (Use(10, 6, 100), 6),
-        (Use(10, 6, 100, contention=5), 3),
-        (Use(10, 6, 100, idle=3.0), 6),
-        (Use(10, 6, 100, idle=1.4), 3),
-        (Use(10, 3, 100, starved=0.75), 12),
-        (Use(10, 3, 100, starved=0.75, starved_s=10), 6),
-        (Use(10, 0.1, 100, idle=0.0), 4),
-        (Use(10, 5, 2000), 2),
-        (Use(10, 0.1, 100), 16),
-        (Use(10, 90, 90_000), 1),
-    ],
-)
-def test_the_number_follows_from_cpu_and_memory(
-    monkeypatch: pytest.MonkeyPatch, use: Use, limit: int
-) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
-    clusters = SideBySide(None, use)
-    assert clusters.limit == limit
-    assert [clusters.begin(name) > 0 for name in "ab"] == [False, True], "they do not start together"
-    assert clusters.end("a", Use(10, 900, 100))
-    assert clusters.limit == 1
-
-
-@pytest.mark.parametrize(("is_saturating", "limit"), [(True, 18), (False, 5)])
-def test_only_other_work_makes_the_machine_count_as_busy(
-    monkeypatch: pytest.MonkeyPatch, is_saturating: bool, limit: int
-) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
-    clusters = SideBySide(None, Use(10, 0.1, 100, idle=3.9))
-    clusters.begin("load", is_saturating=is_saturating)
-    clusters.begin("light")
-    assert clusters.is_saturated == is_saturating
-    clusters.end("load")
-    clusters.end("light", Use(10, 0.1, 100, idle=0.0))
-    assert clusters.limit == limit
-    assert not clusters.is_saturated
-
-
-@pytest.mark.parametrize(
-    ("first_use", "saturating", "memory_mb", "limit"),
-    [
-        (Use(10, 3, 100), "a", 100, 12),
-        (Use(10, 3, 100), "a", 2000, 2),
-        (Use(10, 3, 100), "ab", 100, 2),
-        (Use(10, 3, 100), "", 100, 2),
-        (None, "a", 100, 1),
-    ],
-)
-def test_a_lone_saturating_run_does_not_count_as_a_need_for_cpu(
-    monkeypatch, first_use, saturating, memory_mb, limit
-):
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 4.0)
-    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
-    clusters = SideBySide(None, first_use)
-    for name in "ab":
-        clusters.begin(name, is_saturating=name in saturating)
-    clusters.end("a", Use(10, 33, memory_mb))
-    assert clusters.limit == limit
-
-
-@pytest.mark.parametrize(("guests", "limit"), [(5, 6), (0, 2)])
-def test_the_gates_other_runs_are_not_taken_for_other_work(
-    monkeypatch: pytest.MonkeyPatch, guests: int, limit: int
-) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
-    clusters = SideBySide(None)
-    clusters.guests = guests
-    clusters.begin("run")
-    clusters.end("run", Use(10, 3, 10, contention=5, idle=0.0))
-    assert clusters.limit == limit
-
-
-def test_light_clusters_grow_in_number_as_their_runs_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.executing.admission.free_memory_mb", lambda: 8000)
-    light = Use(20, 0.2, 10)
-    clusters, limits = SideBySide(None, light), []
-    for _ in range(20):
-        limits.append(clusters.limit)
-        clusters.end("run", light)
-    assert limits == sorted(limits)
-    assert (limits[0], limits[-1]) == (8, 32)
-
-
-def test_a_start_that_mostly_waits_does_not_delay_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.executing.admission.time.monotonic", lambda: 100.0)
-    clusters = SideBySide(None, Use(60, 2, 10), start_s=40.0)
-    assert [clusters.begin(name) for name in "abc"] == [0.0, 1.0, 2.0]
-
-
-def test_large_clusters_are_fewer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    assert [SideBySide(None, Use(10, 0.1, 1), nodes=nodes).limit for nodes in (1, 3, 6)] == [8, 8, 4]
 
 
 @pytest.mark.parametrize(
@@ -204,14 +103,6 @@ def test_starvation_explains_only_what_a_delay_can_cause(late, wrong):
 def test_starvation_may_explain_an_unhealthy_service(starved: float, doubtful: bool) -> None:
     failed = entry(verdict="invalid", anomalies=["health:unhealthy"], use=Use(9, 1, 1, starved))
     assert is_doubtful(failed, RunSpec()) == doubtful
-
-
-def test_clusters_that_start_slowly_start_one_per_cpu_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    monkeypatch.setattr("harness.executing.admission.time.monotonic", lambda: 100.0)
-    clusters = SideBySide(4, start_s=40.0)
-    assert [clusters.begin(name) for name in "abc"] == [0.0, 20.0, 40.0]
-    assert clusters.wait_s() == 60.0
 
 
 @pytest.mark.parametrize(("also_alone", "expected"), [(False, 0), (True, 254)])
@@ -395,9 +286,3 @@ def test_a_users_checker_declares_what_starvation_explains(call, tmp_path, decla
     run.use = Use(9, 1, 1, 0.9)
     assert run.anomalies == ["latency:slow"]
     assert is_doubtful(run, RunSpec()) is doubted
-
-
-@pytest.mark.parametrize(("cpu_s", "displaced_s"), [(1, 0), (5, 0), (20, 30)])
-def test_a_heavy_run_takes_the_time_of_other_clusters(monkeypatch, cpu_s, displaced_s):
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 2.0)
-    assert SideBySide(4).displaced_s(Use(10, cpu_s, 100)) == displaced_s

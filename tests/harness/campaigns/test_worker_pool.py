@@ -10,9 +10,10 @@ from typing import Any
 
 import pytest
 
-from harness.executing.jobs import TRIES, DiedError, Job, JobError, blank, results
+from harness.executing.executor import Executor
+from harness.executing.jobs import DiedError, Job, JobError, blank
 from harness.executing.planned_run import Planned
-from harness.executing.worker_pool import Processes
+from harness.executing.worker_pool import TRIES, Processes
 from harness.planning.spec import RunSpec
 
 
@@ -76,7 +77,8 @@ class Deadly:
 def test_no_run_is_lost_or_counted_twice(tmp_path: Path) -> None:
     jobs = [Job(Planned(n, 1, "", "valid", RunSpec()), str(tmp_path), "", "all") for n in range(5)]
     left, place = iter(jobs), Deadly({1: TRIES - 1, 3: TRIES})
-    made = {job.planned.number: result for job, result in results(place, lambda: next(left, None))}
+    with Executor(remote=place) as executor:
+        made = {ended.job.planned.number: ended.result for ended in executor.each(left)}
     assert sorted(made) == [0, 1, 2, 3, 4]
     assert sorted(place.begun) == [0, 1, 1, 1, 2, 3, 3, 3, 4]
     assert [n for n, result in made.items() if isinstance(result, JobError)] == [3]

@@ -18,12 +18,6 @@ Processes().call(exec, {SPIN!r})
 from harness.executing.worker_pool import Processes, warm_server
 Processes(warm_server()).call(exec, {SPIN!r})
 """,
-    "shrinking worker": f"""
-from concurrent.futures import ProcessPoolExecutor
-from multiprocessing import get_context
-from harness.shrinking.search import _start_worker
-ProcessPoolExecutor(1, get_context("spawn"), _start_worker).submit(exec, {SPIN!r}).result()
-""",
     "build": """
 import os
 from pathlib import Path

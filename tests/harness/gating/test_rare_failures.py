@@ -15,7 +15,6 @@ from checkers.result import Anomaly, Result
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.repeated_lines import repeated_lines
 from harness.executing.entries.journal_entry import FaultEffects
-from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer
 from harness.gating.attribution import BASE, CHANGE, ROUNDS_TO_CLEAR
 from harness.gating.real.executing import runs as real_runs
@@ -42,7 +41,7 @@ class Scripted:
     until = math.inf
 
     def __init__(self, script):
-        self.script, self.machine, self.ended = script, SharedMachine(), []
+        self.script, self.ended = script, []
 
     def has_time(self):
         return True

@@ -10,8 +10,8 @@ import pytest
 
 from harness.comparing.sides import WORST_UNANSWERED
 from harness.diagnosis.identity import Identity
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import FaultEffects
-from harness.executing.shared_machine import SharedMachine
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import BASE, CHANGE
 from harness.gating.output import reports
@@ -48,10 +48,10 @@ class Scripted:
 
     def __init__(self, script, most=math.inf):
         self.script, self.most, self.ended = script, most, []
-        self.machine = SharedMachine()
+        self.admission = Admission(1)
 
     def stop(self):
-        self.machine.close()
+        self.admission.is_closed = True
 
     def has_time(self):
         return len(self.ended) < self.most
@@ -59,7 +59,7 @@ class Scripted:
     def pairs_that_fit(self, _ended):
         return 1
 
-    def execute(self, specs, *_sizes):
+    def execute(self, specs, *_order, **_options):
         if "search-1" in specs:
             return [RealRun(spec, unknown="not scripted") for spec in specs.values()]
         found = list(map(self._run, specs.values()))
@@ -156,55 +156,21 @@ def test_pairs_that_run_at_once_are_all_counted():
     assert (case.total.failed[BASE], case.total.failed[CHANGE], case.total.rounds) == (0, 6, 6)
 
 
-@pytest.mark.parametrize(
-    ("use", "pairs"),
-    [(Use(60, 1, 1), 2), (Use(60, 60_000, 1), 1), (None, 1)],
-)
-def test_only_light_pairs_run_at_once(use, pairs):
-    runs = Runs(SimpleNamespace(capacity=lambda: 4), Path(), math.inf)
-    ended = [RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=one)) for one in (Use(60, 1, 1), use)]
-    assert runs.pairs_that_fit(ended) == pairs
-    starved = {"is_doubtful": True, "entry": ended[0].entry}
-    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3, upgrade_from="/"), **starved)]) == 1
-    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3), **starved)]) == 2
-
-
-def test_a_failed_node_that_spins_leaves_room_for_further_pairs():
-    runs = Runs(SimpleNamespace(capacity=lambda: 6), Path(), math.inf)
-    spinning = RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 60_000, 1)), **crashed(""))
-    passed = RealRun(RunSpec(nodes=3), entry=SimpleNamespace(use=Use(60, 1, 1)))
-    assert runs.pairs_that_fit([spinning]) == 2
-    assert runs.pairs_that_fit([spinning, passed]) >= 2
-
-
-@pytest.mark.parametrize(("crash", "pairs"), [("", 2), ("log not found", 4)])
-def test_a_crash_is_repeated_on_more_clusters_than_an_outage(crash, pairs):
-    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
-    heavy = SimpleNamespace(use=Use(60, 60_000, 1))
-    assert runs.pairs_that_fit([RealRun(RunSpec(nodes=3), entry=heavy, **crashed(crash))]) == pairs
-
-
 def light(**fields):
-    spec = RunSpec(nodes=3, upgrade_from=fields.pop("upgrade_from", None))
+    spec = RunSpec(env="process", nodes=3, upgrade_from=fields.pop("upgrade_from", None))
     return RealRun(spec, entry=SimpleNamespace(use=Use(60, 1, 1)), **fields)
-
-
-def test_light_pairs_may_take_as_many_clusters_as_the_hunt_has_had():
-    runs = Runs(SimpleNamespace(capacity=lambda: 64), Path(), math.inf)
-    runs.machine.limit = 24
-    assert runs.pairs_that_fit([light()]) == 12
 
 
 @pytest.mark.parametrize(("without_verdict", "pairs"), [(2, 5), (3, 1)])
 def test_only_many_runs_without_a_verdict_leave_a_single_pair(without_verdict, pairs):
-    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
+    runs = Runs(Admission(10), Path(), math.inf)
     ended = [light(unknown="too slow" * (number < without_verdict)) for number in range(10)]
     assert runs.pairs_that_fit(ended) == pairs
 
 
 @pytest.mark.parametrize(("crash", "pairs"), [("", 1), ("log not found", 5)])
 def test_a_starved_base_slows_only_the_repetitions_of_an_outage(crash, pairs):
-    runs = Runs(SimpleNamespace(capacity=lambda: 10), Path(), math.inf)
+    runs = Runs(Admission(10), Path(), math.inf)
     starved_base = light(upgrade_from="/", is_doubtful=True)
     assert runs.pairs_that_fit([light(**crashed(crash)), starved_base]) == pairs
 
@@ -378,9 +344,9 @@ def test_a_new_failure_ends_the_other_questions():
     bench = bench_of(failing(change="L", canary="?"))
     deployments = Deployments(bench)
     deployments.run(inquiry())
-    assert not bench.runs.machine.is_closed
+    assert not bench.runs.admission.is_closed
     assert attributed(bench).verdict == "invalid"
-    assert bench.runs.machine.is_closed
+    assert bench.runs.admission.is_closed
     assert deployments.answer([]).skipped
 
 
@@ -488,7 +454,6 @@ def test_the_gate_goes_on_only_after_an_accepted_failure(limit, ends):
 def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypatch, clusters, order):
     def first_turn():
         assert not bench.has_failed
-        assert bench.runs.machine.admit(clusters - 1, clusters), "the hunt has all clusters"
         seen.append("hunt")
 
     def slower(*_):
@@ -496,14 +461,14 @@ def test_a_slowdown_ends_the_gate_only_after_the_first_turn_of_the_hunt(monkeypa
         return Answer(summary="", findings=[Finding(text="slower")])
 
     seen, bench = [], bench_of(failing())
-    bench.runs.machine.limit, bench.runs.stopping_on_error = clusters, nullcontext
+    bench.runs.admission, bench.runs.stopping_on_error = Admission(clusters), nullcontext
     questions = RealQuestions(Subject(SPEC, "/"), 1, Path(), [], str)
     monkeypatch.setattr(questions, "_run_upgrades", lambda *_: None)
     monkeypatch.setattr(questions, "_compare_costs", slower)
     hunt = SimpleNamespace(run=lambda _: None, await_first_turn=first_turn)
     questions._hunt_and_compare(hunt, bench, Deployments(bench), {})
     assert seen == order
-    assert bench.runs.machine.is_closed
+    assert bench.runs.admission.is_closed
 
 
 def test_a_failed_upgrade_is_skipped_once_another_run_has_shown_a_new_failure():

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.runner import read_state
 from harness.executing.entries.journal_entry import FaultEffects
+from harness.executing.executor import Ended
 from harness.hunting.recipes.real import first_pass, sweeps
 from harness.hunting.recipes.real_hunt_state import PassRun, RealState
 from harness.hunting.search_space.space import search_space
@@ -131,7 +132,7 @@ def test_a_starved_sweep_is_confirmed_with_the_crashes_that_it_chose(call, monke
     side_by_side(monkeypatch, starved=0.9)
     made = install(monkeypatch, lambda _: "invalid", lambda _: ("progress", "slow-recovery"))
     space = replace(WIDE, nemesis=[sweeps.KILLS])
-    monkeypatch.setattr("harness.executing.admission.SideBySide.end", Mock(side_effect=[True, False]))
+    monkeypatch.setattr(Ended, "shared", property(lambda ended: not ended.job.is_alone))
     assert hunted(call, monkeypatch, "--runs=1", "--clusters=1", space=space)[0] == 1
     assert [(spec.nemesis, spec.faults) for spec in made] == [([sweeps.KILLS], []), ([], played)]
 

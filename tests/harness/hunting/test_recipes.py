@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.campaigns.runner import read_state
-from harness.executing.admission import saturates
+from harness.executing.capacity import saturates
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparing.preparation import Prepared
 from harness.hunting.recipes.long_runs import long_run

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import pytest
 
 from harness.campaigns.results import starvation
-from harness.executing.admission import RECENT, SideBySide
 from harness.executing.entries import run_entry
 from harness.hunting.scheduling.scheduler import Scheduler
 from harness.running.recording.resource_use import Use
@@ -78,13 +77,3 @@ def test_other_programs_are_not_blamed_for_the_load_of_containers(monkeypatch):
     found = starvation.LoadAccount(has_containers=True).starvation([Use(10, 1, 1, 0.9, starved_s=8)])
     assert found.others_share is None
     assert "--clusters" in found.summary
-
-
-def test_the_number_of_clusters_follows_the_runs_that_get_a_verdict(monkeypatch):
-    monkeypatch.setattr("harness.executing.admission.cores", lambda: 1.0)
-    clusters = SideBySide(None, Use(10, 0.1, 1))
-    limits = []
-    for spoiled in [True] * 4 + [False] * RECENT:
-        clusters.count(spoiled=spoiled)
-        limits.append(clusters.limit)
-    assert (limits[0], limits[3], limits[-1]) == (4, 2, 4)

@@ -15,7 +15,6 @@ import pytest
 from checkers.declarations import AnomalyType
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
-from harness.campaigns.scheduling.shrinking_pool import clusters_for
 from harness.cli.shrink import budget_hint, budget_warning
 from harness.diagnosis.identity import TOTAL_OUTAGE, identities
 from harness.errors import UsageError
@@ -26,7 +25,7 @@ from harness.shrinking.search import shrink
 from harness.storage.shrunk import Shrunk
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
-from tests.harness.campaigns.fakes import ThreadPool
+from tests.harness.campaigns.fakes import side_by_side
 
 CLIENT = """
 port, command = 1, ["true"]
@@ -102,8 +101,7 @@ class Lossy:
         spec = RunSpec(system=system, env="process", workload="txn-list-append", faults=faults, time_limit=40)
         run.mkdir()
         self._execute(spec, run)
-        with clusters_for(spec, jobs) as clusters:
-            folder, outcome = shrink(run, 1, lambda *_: None, report=False, until=until, clusters=clusters)
+        folder, outcome = shrink(run, 1, lambda *_: None, report=False, until=until, clusters=jobs)
         return folder and load_spec(folder)[0], outcome
 
 
@@ -223,8 +221,7 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
             time.sleep(0.01)
         return at("sync 2")(spec)
 
-    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
+    side_by_side(monkeypatch)
     system = Lossy(monkeypatch, tmp_path, cause)
     best, _ = system.shrunk(SWEEP[:4], jobs=4)
     assert best is not None
@@ -237,9 +234,8 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
 def test_overload_casts_doubt_on_a_users_timing_anomaly(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, *, timing: bool
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.LocalPool", ThreadPool)
-    monkeypatch.setattr("harness.campaigns.scheduling.shrinking_pool.is_overloaded", lambda _: True)
-    monkeypatch.setattr("harness.executing.admission.GAP_S", (0.0, 0.0))
+    side_by_side(monkeypatch)
+    monkeypatch.setattr("harness.shrinking.real_search.is_overloaded", lambda _: True)
     system = Lossy(monkeypatch, tmp_path, at("sync 1"))
     system.checker, system.types = "mine", [AnomalyType("G0-process", "late", timing=timing)]
     assert system.shrunk(SWEEP[:2], jobs=2)[1].starved is timing

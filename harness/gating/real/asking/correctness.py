@@ -21,7 +21,7 @@ from harness.failures.known import Known
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.real.asking import tolerated_events
 from harness.gating.real.asking.runtime_runs import runtime_runs
-from harness.gating.real.executing.runs import PAIR, RealRun
+from harness.gating.real.executing.runs import RealRun
 from harness.gating.real.failures.findings import report_cases
 from harness.gating.real.failures.frequency_search import USUAL_S
 from harness.gating.real.shared_state import Bench
@@ -82,22 +82,18 @@ class RealHunt:
         self._attributions: list[Future[None]] = []
         """Each failed run has one of these futures, which ends once its failures are attributed."""
 
-        machine = bench.runs.machine
-        self._runner.machine = machine
-        machine.limit = self.scheduler.clusters.limit
-        machine.on_wait = self._make_up_for_waiting
-
     def _create_scheduler(self, budget_s: float) -> ApplicationScheduler | RealScheduler:
         bench = self._bench
         marked_base = bench.subject.marked(bench.prepared.space.base)
         space = replace(bench.prepared.space, base=marked_base)
         prepared = replace(bench.prepared, space=space)
-        bounds = Bounds(budget_s, clusters=bench.subject.choices.clusters)
+        bounds = Bounds(budget_s, clusters=bench.runs.admission)
         progress = QuietProgress(space, console(), budget_s)
         goal = Goal(
             is_wanted=lambda _spec, _failure: False,  # Only attribution can tell whether a failure matters.
             stops=self._stops_after,
             may_saturate=lambda: self.may_saturate,
+            on_blocked=self._make_up_for_waiting,
         )
         seed = self._inquiry.seed
         scheduler: ApplicationScheduler | RealScheduler
@@ -116,7 +112,6 @@ class RealHunt:
                 self._hunt(copies)
             finally:
                 self._had_first_turn.set()
-            self._bench.runs.machine.count(0)  # The hunt no longer uses any cluster.
             for attribution in self._attributions:
                 attribution.result()
 
@@ -141,7 +136,7 @@ class RealHunt:
     def _test_runtime(self) -> None:
         """Execute the fixed runs that precede the hunt if the change edits the runtime."""
         specs = dict(runtime_runs(self.scheduler.space, self._inquiry.seed))
-        for run in self._bench.runs.execute(specs, at_once=PAIR, together=1):
+        for run in self._bench.runs.execute(specs, together=1):
             self._add_run(run)
             if run.unknown and not self._bench.has_failed:
                 subject = f"the run {run.directory.name} had no verdict"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.errors import one_line
 from harness.gating.answers import Answer, Finding, Inquiry
 from harness.gating.attribution import UPGRADING, FailureCase
-from harness.gating.real.executing.runs import PAIR, RealRun, plain_run
+from harness.gating.real.executing.runs import RealRun, plain_run
 from harness.gating.real.failures.findings import finding_of, report_cases
 from harness.gating.real.shared_state import Bench
 from harness.gating.results import skipped
@@ -64,14 +64,14 @@ class Deployments:
         self._other_cases: list[FailureCase] = []
         """These failures were not shown to be due to the change."""
 
-    def run(self, inquiry: Inquiry, at_once: int = PAIR) -> None:
-        """Run the upgrades on ``at_once`` clusters, and attribute their failures."""
+    def run(self, inquiry: Inquiry) -> None:
+        """Run the upgrades, and attribute their failures."""
         bench = self._bench
-        self._runs = self._execute(self._upgrade_specs(inquiry.seed), at_once)
+        self._runs = self._execute(self._upgrade_specs(inquiry.seed))
         # An upgrade without a verdict gets one more try, with another seed.
         next_specs = self._upgrade_specs(inquiry.seed + 1)
         retries = {name: spec for name, spec in next_specs.items() if self._runs[name].unknown}
-        self._runs |= self._execute(retries, PAIR)
+        self._runs |= self._execute(retries)
 
         # On one version alone, an upgrade's steps are restarts, which show the time to fail over.
         completed_runs = [run for run in self._runs.values() if run.entry]
@@ -83,9 +83,9 @@ class Deployments:
             if run.anomalies and not is_already_found and not self._is_change_stopped():
                 self._attribute(name, run)
 
-    def _execute(self, specs: dict[str, RunSpec], at_once: int) -> dict[str, RealRun]:
-        """Execute the named runs, each as soon as one of ``at_once`` clusters is free."""
-        runs = self._bench.runs.execute(specs, at_once, 1)
+    def _execute(self, specs: dict[str, RunSpec]) -> dict[str, RealRun]:
+        """Execute the named runs, each as soon as there is room for it."""
+        runs = self._bench.runs.execute(specs, together=1)
         return dict(zip(specs, runs, strict=True))
 
     def _is_change_stopped(self) -> bool:

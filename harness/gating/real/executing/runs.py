@@ -5,15 +5,14 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from dataclasses import replace as with_fields
 from functools import partial
-from itertools import count
+from itertools import batched, count
 from pathlib import Path
-from threading import Lock
-from typing import Any
+from typing import Any, Self
 
 from msgspec.structs import replace
 
@@ -24,19 +23,18 @@ from harness.campaigns.dask.project_copies import CopyPool, Task
 from harness.comparing.sides import figures_of
 from harness.diagnosis.repeated_lines import repeated_lines
 from harness.errors import UsageError
-from harness.executing.admission import GAP_S, SideBySide, saturates
+from harness.executing.admission import Admission
 from harness.executing.entries.journal_entry import Entry
 from harness.executing.entries.starved_failures import is_doubtful, outlasts_slowdown
+from harness.executing.executor import Executor, Priority
 from harness.executing.jobs import (
     Batch,
     Job,
     JobError,
     attempt,
-    results_by_name,
     standalone_job,
     with_report,
 )
-from harness.executing.shared_machine import SharedMachine
 from harness.executing.worker_pool import LocalPool, warm_server
 from harness.gating.attribution import ObservedRun
 from harness.gating.real.executing.client_files import observed
@@ -55,8 +53,6 @@ PAIR = 2
 """A comparison needs this many clusters, one for each version."""
 CLUSTERS_MAX = 10
 """A question usually has at most this many clusters. They hold five pairs, the fewest that prove a failure new."""
-GAP_SHARE = 0.05
-"""After a group of runs starts, the next group waits for this share of those runs' total planned length."""
 WITHOUT_VERDICT_SHARE = 0.25
 """If more than this share of some runs has no verdict, the next ones execute one pair at a time."""
 
@@ -142,9 +138,9 @@ class Workers(LocalPool):
     The base's own client gets separate workers, because a module stays imported once a worker has used it.
     """
 
-    def __init__(self, runs: int) -> None:
+    def __init__(self) -> None:
         server = warm_server()
-        super().__init__(runs, server)
+        super().__init__(server=server)
         self.base_client = ""
         """This is the base's own client file. It is empty if both versions use the same client."""
         self.search_path: Sequence[str] = ()
@@ -153,7 +149,7 @@ class Workers(LocalPool):
         """This maps the name of each job that has ended to the files that its worker has read."""
         self.remote: CopyPool | None = None
         """These are the Dask workers, once they have both versions."""
-        self._base_pool = LocalPool(runs, server)
+        self._base_pool = LocalPool(server=server)
 
     def __exit__(self, *error: object) -> None:
         self._base_pool.__exit__(*error)
@@ -177,19 +173,17 @@ class Workers(LocalPool):
             return self._base_pool.begin(batch)
         return super().begin(batch)
 
-    def together(self, jobs: Sequence[Job]) -> dict[str, Entry | JobError]:
-        """Execute runs on one machine, and at the same time if the pool has room."""
-        remote_outcomes = None
-        if self.remote:
-            tasks = [self._remote_task(job) for job in jobs]
-            remote_outcomes = self.remote.together(tasks, self.capacity())
-        if remote_outcomes is None:
-            return results_by_name(self, jobs)
-        ended = {}
-        for job, (result, files) in zip(jobs, remote_outcomes, strict=True):
-            ended[job.name] = with_report(job, result)
+    def together(self, jobs: Sequence[Job | Batch], at_once: int) -> list[Any]:
+        """Execute runs on one machine, so many ``at_once``."""
+        runs = [job for job in jobs if isinstance(job, Job)]
+        outcomes = self.remote.together([*map(self._remote_task, runs)], at_once) if self.remote else None
+        if outcomes is None:
+            return super().together(jobs, at_once)
+        results = []
+        for job, (result, files) in zip(runs, outcomes, strict=True):
+            results.append(with_report(job, result))
             self.client_files[job.name] = files
-        return ended
+        return results
 
     def _remote_task(self, job: Job) -> Task:
         if job.spec.system != self.base_client:
@@ -207,28 +201,32 @@ class Workers(LocalPool):
 class Runs:
     """Executes runs, and stores them in ``directory``. Each is cut off at the monotonic time ``until``.
 
-    Several threads may execute runs, which share the ``machine`` with the hunt.
+    Several threads may execute runs. These go before those of the hunt, which has the same ``admission``.
     """
 
-    def __init__(self, pool: Workers, directory: Path, until: float) -> None:
-        self.machine = SharedMachine(min(CLUSTERS_MAX, pool.capacity()))
+    def __init__(self, admission: Admission, directory: Path, until: float) -> None:
+        self.admission = admission
         self.until = until
         self.ended: list[RealRun] = []
-        self.pool = pool
+        self.pool = Workers()
+        self._executor = Executor(clusters=admission, local=self.pool)
         self._directory = directory
         self._call_numbers = count(1)
         """Each call of ``execute`` takes a number, with which the names of its runs begin."""
-        self._starting = Lock()
-        self._next_start = 0.0
-        """The next group of runs may start at this monotonic time."""
+
+    def __enter__(self) -> Self:
+        self._executor.__enter__()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._executor.__exit__(*error)
 
     def has_time(self) -> bool:
-        return time.monotonic() < self.until and not self.machine.is_closed
+        return time.monotonic() < self.until and not self.admission.is_closed
 
     def stop(self) -> None:
         """Cut off all runs, also those of the hunt, and begin no others."""
-        self.machine.close()
-        self.pool.interrupt()
+        self._executor.stop()
 
     @contextmanager
     def stopping_on_error(self) -> Iterator[None]:
@@ -240,80 +238,36 @@ class Runs:
             raise
 
     def pairs_that_fit(self, ended: Sequence[ObservedRun]) -> int:
-        """Return how many pairs can run at once within the hunt's limit, if they need the resources of ``ended``.
-
-        The first run of ``ended`` is the one whose failure is being repeated.
-        """
-        uses = [run.entry.use for run in ended if isinstance(run, RealRun) and run.entry and run.entry.use]
-        has_unmeasured_run = len(uses) < len(ended)
-        if has_unmeasured_run or _were_crowded(ended):
+        """Return how many pairs like the first run of ``ended`` should run at once. The others repeated it."""
+        if _were_crowded(ended):
             return 1
-        # Failed nodes often spin, so the use of failed runs counts only if no run has passed.
-        uses_of_passed = [use for use, run in zip(uses, ended, strict=True) if not run.anomalies]
-        heaviest = max(uses_of_passed or uses, key=lambda use: use.load)
-        # Without a stated number of clusters, the machine's CPUs and memory determine how many fit.
-        clusters = SideBySide(clusters=None, use=heaviest).by_resources
-        repeated_run = ended[0]
-        if not saturates(repeated_run.spec):
-            if not uses_of_passed:  # Failed runs may overstate the need, so allow at least two pairs.
-                clusters = max(clusters, 2 * PAIR)
-            if repeated_run.is_definite:  # Such a failure shows on a busy machine too.
-                clusters *= 2
-        clusters = min(clusters, self.pool.capacity(), self.machine.capacity)
-        return max(1, clusters // PAIR)
+        return max(1, self.admission.at_once(ended[0].spec) // PAIR)
 
     def execute(
-        self, specs: Mapping[str, RunSpec], at_once: int = PAIR, together: int = PAIR
+        self, specs: Mapping[str, RunSpec], together: int = PAIR, priority: Priority = Priority.COMPARISON
     ) -> list[RealRun]:
         """Execute the named runs, and return them in the same order.
 
-        They start in groups of ``together``, and about ``at_once`` of them run at a time. Every other call starts
-        groups of several runs in reverse order, so that neither version always starts first.
+        They start in groups of ``together``, as many at once as fit. Every other call starts groups of several runs
+        in reverse order, so that neither version always starts first.
         """
         call_number = next(self._call_numbers)
-        spec_by_name = {f"{call_number:03d}-{name}": spec for name, spec in specs.items()}
-        start_order = list(spec_by_name.items())
-        if together > 1 and call_number % 2 == 1:
-            start_order.reverse()
-        groups = [dict(start_order[first : first + together]) for first in range(0, len(specs), together)]
-        groups_at_once = max(1, at_once // together)
-
-        result_by_name: dict[str, Entry | JobError] = {}
-        with ThreadPoolExecutor(groups_at_once, "splitbrain-group") as threads, self.stopping_on_error():
-            for results_of_group in threads.map(self._execute_group, groups):
-                result_by_name |= results_of_group
-        runs = [self._collect_run(name, spec, result_by_name[name]) for name, spec in spec_by_name.items()]
+        within_s = self.until - time.monotonic()
+        jobs = [
+            standalone_job(spec, self._directory, f"{call_number:03d}-{name}", within_s=within_s)
+            for name, spec in specs.items()
+        ]
+        start_order = jobs[::-1] if together > 1 and call_number % 2 == 1 else jobs
+        with self.stopping_on_error():
+            groups = [
+                self._executor.submit(group, priority)
+                for group in batched(start_order, together, strict=False)
+            ]
+            ended = [future.result() for futures in groups for future in futures]
+        result_by_name = {job.name: result for job, result, *_ in ended}
+        runs = [self._collect_run(job.name, job.spec, result_by_name[job.name]) for job in jobs]
         self.ended += runs
         return runs
-
-    def _execute_group(self, specs: Mapping[str, RunSpec]) -> dict[str, Entry | JobError]:
-        """Wait until the machine has room for a group of runs, and execute them together."""
-        clusters = min(len(specs), self.pool.capacity())
-        # The gate's runs are guests of the machine: their clusters count against the hunt's limit.
-        with self.machine.guest(clusters):
-            if self.machine.is_closed:
-                return dict.fromkeys(specs, JobError("the gate ended before this run", "", cut_off=True))
-            total_length_s = sum(spec.time_limit for spec in specs.values())
-            delay_s = self._book_start(total_length_s)
-            jobs = [self._job(name, spec, delay_s) for name, spec in specs.items()]
-            return self.pool.together(jobs)
-
-    def _book_start(self, total_length_s: float) -> float:
-        """Give a group of runs the next free time to start, and return how many seconds it must wait for that.
-
-        A cluster needs the most CPU time while it starts, so the groups start one after another.
-        """
-        longest_gap_s = max(GAP_S)
-        gap_s = min(longest_gap_s, GAP_SHARE * total_length_s)
-        with self._starting:
-            now = time.monotonic()
-            start = max(now, self._next_start)
-            self._next_start = start + gap_s
-        return start - now
-
-    def _job(self, name: str, spec: RunSpec, delay_s: float) -> Job:
-        within_s = self.until - time.monotonic()
-        return standalone_job(spec, self._directory, name, delay_s=delay_s, within_s=within_s)
 
     def _collect_run(self, name: str, spec: RunSpec, result: Entry | JobError) -> RealRun:
         """Delete the node data of a run that has ended, and return what the run has shown."""

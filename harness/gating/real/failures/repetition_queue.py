@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from threading import Condition, get_ident
 
-from harness.executing.shared_machine import SharedMachine
 from harness.gating.attribution import ObservedRun, RoundTally
 
 FAINT_LEAD = 0.25
@@ -49,22 +48,10 @@ class QueuedRun:
     """Its next turn is expected to take this long, which is as long as its last one."""
     failed_repetitions: list[ObservedRun] = field(default_factory=list)
     """These repetitions in the failed arm had an anomaly, which may be another one than the run's."""
-    _release: Callable[[], None] | None = None
-    """This function ends the run's reservation of clusters, if it has one."""
 
     @property
     def urgency(self) -> Urgency:
         return self.urgency_of(self)
-
-    def replace_reservation(self, release: Callable[[], None]) -> None:
-        """Keep a new reservation of clusters, so that the hunt does not take them between two turns."""
-        self.end_reservation()
-        self._release = release
-
-    def end_reservation(self) -> None:
-        if self._release is not None:
-            self._release()
-        self._release = None
 
     def end_turn(self, *, has_shown_failure: bool) -> None:
         if has_shown_failure:
@@ -114,15 +101,12 @@ class RepetitionQueue:
                 yield
             finally:
                 del self._queued_by_thread[get_ident()]
-                queued.end_reservation()
                 self._choose_next()
 
     def await_turn(self) -> None:
         """Wait until no other run is more urgent. Repetitions that a less urgent one has begun go on meanwhile."""
         queued = self.own_run
         self._choose_next()
-        if self._next is not queued:
-            queued.end_reservation()
         self._changed.wait_for(lambda: self._next is queued)
 
     def _choose_next(self) -> None:
@@ -130,9 +114,8 @@ class RepetitionQueue:
         self._changed.notify_all()
 
     @contextmanager
-    def executing(self, machine: SharedMachine, clusters: float) -> Iterator[None]:
-        """Let others join during the block, and keep so many clusters from the hunt until the next turn."""
-        self.own_run.replace_reservation(machine.reserve(clusters))
+    def executing(self) -> Iterator[None]:
+        """Let others join during the block."""
         self._changed.release()
         try:
             yield

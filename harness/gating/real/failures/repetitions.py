@@ -14,6 +14,7 @@ from checkers.declarations import Severity
 from harness.diagnosis import declared
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.repeated_lines import are_alike
+from harness.executing.executor import Priority
 from harness.gating.attribution import (
     ALONE,
     BASE,
@@ -351,12 +352,11 @@ class Attribution(Experiment):
         self, queued: QueuedRun, specs: Mapping[str, RunSpec], together: int
     ) -> Sequence[ObservedRun]:
         """Execute a turn's runs. The hunt begins no others while a lack of CPU may explain an undecided failure."""
-        machine = self._runs.machine
         pauses_hunt = queued.run.is_doubtful and queued.urgency is Urgency.UNDECIDED
-        reserved_clusters = max(len(specs), machine.limit) if pauses_hunt else len(specs)
-        with self._queue.executing(machine, reserved_clusters):
+        priority = Priority.CONFIRMATION if pauses_hunt else Priority.COMPARISON
+        with self._queue.executing():
             began = time.monotonic()
-            ended = self._runs.execute(specs, len(specs), together)
+            ended = self._runs.execute(specs, together, priority)
             queued.turn_s = time.monotonic() - began
         queued.pairs_that_fit = self._runs.pairs_that_fit([queued.run, *ended])
         return ended

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 
 from harness.campaigns.results.hunt_coverage import ShortRuns
+from harness.executing.executor import Executor
+from harness.executing.jobs import Batch
 from harness.gating.simulated.cause.mixtures import entry_files, mirror
 from harness.gating.simulated.mutation.outcomes import MutantResult, outcome_of
 from harness.gating.simulated.mutation.search import FIRST_REPLAYS, Search
 from harness.gating.simulated.mutation.selection import Target
-from harness.gating.simulated.mutation.worker import Worker
+from harness.gating.simulated.mutation.worker import Supervisors, Worker
 from harness.hunting.search_space.space import SearchSpace
 from harness.planning.spec import RunSpec
 from harness.planning.versions import root_of, source_of
@@ -51,28 +53,31 @@ class MutantHunts:
         waiting: deque[tuple[Target, Search | None]] = deque(
             (target, None) for target in targets if self.sightings[target.mutant.trigger].is_met
         )
-
-        def work(worker: Worker) -> None:
-            with closing(worker):
-                while not worker.is_stopped:
-                    try:
-                        target, search = waiting.popleft()
-                    except IndexError:
-                        return
-                    search = self._advanced(worker, search or self._begun(target, scratch))
-                    outcomes[target] = self._outcome(target, search)
-                    if search.is_over or search.cpu_s >= self.cpu_s:
-                        self.on_outcome(target, outcomes[target])
-                    else:
-                        waiting.appendleft((target, search))
-
         workers = [Worker() for _ in range(jobs)]
-        with TemporaryDirectory(prefix="splitbrain-mutants-") as scratch, ThreadPoolExecutor(jobs) as threads:
-            try:
-                list(threads.map(work, workers))
-            finally:  # as after Ctrl-C
-                for worker in workers:
-                    worker.is_stopped = True
+        idle = list(workers)
+
+        def advance(worker: Worker, target: Target, search: Search | None) -> tuple[Worker, Target, Search]:
+            return worker, target, self._advanced(worker, search or self._begun(target, scratch))
+
+        def next_slice() -> Batch | None:
+            if not (waiting and idle):
+                return None
+            return Batch("a mutant", partial(advance, idle.pop(), *waiting.popleft()), self.space.base)
+
+        with TemporaryDirectory(prefix="splitbrain-mutants-") as scratch, ExitStack() as closing:
+            for worker in workers:
+                closing.callback(worker.close)
+            executor = closing.enter_context(Executor(jobs, local=Supervisors(jobs), is_isolated=True))
+            for worker in workers:  # as after Ctrl-C
+                closing.callback(worker.stop)
+            for ended in executor.results(next_slice):
+                worker, target, search = ended.result
+                idle.append(worker)
+                outcomes[target] = self._outcome(target, search)
+                if search.is_over or search.cpu_s >= self.cpu_s:
+                    self.on_outcome(target, outcomes[target])
+                else:
+                    waiting.appendleft((target, search))
         return outcomes
 
     def _outcome(self, target: Target, search: Search | None) -> MutantResult:

@@ -6,13 +6,15 @@ The limits are enforced from outside, because a mutant may swallow any exception
 from __future__ import annotations
 
 import os
+from concurrent.futures import Future
 from contextlib import suppress
+from typing import Any
 
 import psutil
 
 from harness.alarms import repeating
-from harness.executing.jobs import DiedError
-from harness.executing.worker_pool import RunProcess
+from harness.executing.jobs import Batch, DiedError, Job
+from harness.executing.worker_pool import LocalPool, RunProcess
 from harness.gating.simulated.mutation.search import Search
 
 LOOK_S = 0.05
@@ -20,6 +22,14 @@ MEMORY_MB = 1024
 """by how much a worker may grow in one slice"""
 SLICES_MAX = 40
 """A worker is replaced after this many slices, because it keeps the modules of all its mutants."""
+
+
+class Supervisors(LocalPool):
+    """A pool whose batches execute in threads of this process, because each only supervises a ``Worker``."""
+
+    def begin(self, job: Job | Batch) -> Future[Any]:
+        assert isinstance(job, Batch)
+        return self._threads.submit(job.work)
 
 
 class Worker:
@@ -68,6 +78,9 @@ class Worker:
         self.close()
         self._process = RunProcess()
         return self._process, psutil.Process(self._process.call(_process_id, None))
+
+    def stop(self) -> None:
+        self.is_stopped = True
 
     def close(self) -> None:
         if self._process is not None:

@@ -7,7 +7,6 @@ from statistics import median
 
 from msgspec.structs import replace
 
-from harness.executing.admission import RECENT
 from harness.hunting.recipes.real import first_pass
 from harness.hunting.recipes.real_hunt_state import PassRun
 from harness.hunting.recipes.recipe import Draft
@@ -15,6 +14,8 @@ from harness.hunting.search_space.space import SearchSpace
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
+RECENT = 8
+"""Estimates of a run's real time follow this many recent runs."""
 RECIPE = "long-outages"
 SETS = ("time_limit", "rate")
 RATE_MAX = 30.0
