@@ -32,7 +32,9 @@ from harness.systems.resp import Resp, RespError
 
 PORT, SENTINEL_PORT = 6379, 26379
 GROUP = "splitbrain"
-INFO_MS = 1000
+USUAL_MS, STARTING_MS = (1000, 2000), (100, 100)
+"""how often a sentinel asks servers for their replicas, and how often it announces itself"""
+STARTING_PROBES = 10
 SET = "set"
 APPENDFSYNC = ("always", "everysec", "no")
 
@@ -59,7 +61,8 @@ class RedisClient:
         self.servers = {at: Resp(*place.endpoint(PORT, name)) for name, at in place.addresses.items()}
         self.own = self.servers[place.address]
         self.names = {at: name for name, at in place.addresses.items()}
-        self._discovery_sped_up = False
+        self._probes = 0
+        self._periods_ms: tuple[int, int] | None = None
         self.master_epoch: int | None = None
         """the epoch (failover number) in which the sentinels made this server master; None while it is not"""
 
@@ -96,15 +99,21 @@ class RedisClient:
             raise RefusedError(UNSERVED, "the sentinel does not know of a master")
         return str(found[0].decode())
 
-    async def speed_up_discovery(self) -> None:
+    async def speed_up_discovery(self, *, is_complete: bool) -> None:
         """Have the sentinel ask servers for their replicas every second instead of every ten (Redis 7).
 
-        Otherwise a sentinel may begin a failover before it knows the replicas, and has to abort it.
+        Otherwise a sentinel may begin a failover before it knows the replicas, and has to abort it. A new
+        cluster is briefly much faster, as it would otherwise take two seconds to form.
         """
-        if not self._discovery_sped_up:
+        self._probes += 1
+        periods_ms = USUAL_MS if is_complete or self._probes > STARTING_PROBES else STARTING_MS
+        if periods_ms != self._periods_ms:
+            info_ms, publish_ms = periods_ms
             with suppress(RespError):  # Redis 6 and earlier lack this command
-                await self.sentinel.command("SENTINEL", "DEBUG", "INFO-PERIOD", INFO_MS)
-            self._discovery_sped_up = True
+                await self.sentinel.command(
+                    "SENTINEL", "DEBUG", "INFO-PERIOD", info_ms, "PUBLISH-PERIOD", publish_ms
+                )
+            self._periods_ms = periods_ms
 
     async def close(self) -> None:
         for server in (self.sentinel, *self.servers.values()):
@@ -281,7 +290,6 @@ class Redis(Adapter):
     async def probe(self, place: Place, client: Client) -> list[Event]:
         """Return the server's role and epoch, and which server its sentinel takes for the master."""
         assert isinstance(client, RedisClient)
-        await client.speed_up_discovery()
         role_reply = await client.own.command("ROLE")
         words = await client.sentinel.command("SENTINEL", "MASTER", GROUP)
         facts = {k.decode(): v.decode() for k, v in zip(words[::2], words[1::2], strict=True)}
@@ -295,6 +303,7 @@ class Redis(Adapter):
             client.master_epoch = leading = None
         others = len(place.addresses) - 1
         sentinels, replicas = (int(facts[f"num-{what}"]) == others for what in ("other-sentinels", "slaves"))
+        await client.speed_up_discovery(is_complete=sentinels and replicas)
         return [
             Event("role", leading or following),
             Event("believes", {"master": client.names.get(facts["ip"], facts["ip"])}),
