@@ -9,6 +9,8 @@ from __future__ import annotations
 import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from itertools import chain
+from operator import attrgetter
 from statistics import NormalDist, median
 from typing import Literal, NamedTuple
 
@@ -164,14 +166,20 @@ def _match(first: Side, second: Side) -> list[_Block]:
 
 
 def _by_anomaly(matched: Sequence[_Block]) -> list[Answer]:
-    """Count the failed runs for each anomaly that the second side has more often, so that no other one hides it.
+    """Count the runs of each failure that the second side has more often, so that no other one hides it.
 
     One that the first side never has does not pass, however rare it is, unless a slow machine can cause it.
     """
     sides = [[run.entry for block in matched for run, side in block.members if side == n] for n in (0, 1)]
-    failed = ([entry for entry in entries if entry.verdict == "invalid"] for entries in sides)
-    before, after = (Counter(sign for entry in entries for sign in entry.anomalies) for entries in failed)
+    failed = [[entry for entry in entries if entry.verdict == "invalid"] for entries in sides]
+    # Earlier releases stored only the anomalies of most runs.
+    has_keys = all(failure.description for entry in chain(*failed) for failure in entry.failures)
+    names_in = _keys if has_keys else attrgetter("anomalies")
+    before, after = (Counter(name for entry in entries for name in names_in(entry)) for entries in failed)
     timing = {sign for entry in sides[1] for sign in entry.timing}
+    timing |= {
+        one.key for entry in sides[1] for one in entry.failures if one.sign in timing and not one.crash
+    }
     runs = len(sides[0]), len(sides[1])
     answers = []
     for sign in sorted(sign for sign in after if after[sign] / runs[1] > before[sign] / runs[0]):
@@ -191,6 +199,12 @@ def _by_anomaly(matched: Sequence[_Block]) -> list[Answer]:
             answer.more = _more_runs(before[sign], after[sign], runs, SURE / 2 / len(after))
         answers.append(answer)
     return answers
+
+
+def _keys(entry: Entry) -> set[str]:
+    """Return a run's failures. Wrong results count by each of their anomalies, as an accepted failure's do."""
+    by_failure = ((one.key,) if one.has_cause or one.cause else one.anomalies for one in entry.failures)
+    return set(chain.from_iterable(by_failure))
 
 
 def _more_runs(before: int, after: int, runs: tuple[int, int], sure: float) -> int | None:

@@ -16,7 +16,16 @@ from tests.sample_size import sized
 @pytest.mark.nightly_except("reports.md")
 @pytest.mark.parametrize(
     "page",
-    ["checkers.md", "concepts.md", "hunting.md", "liveness.md", "promises.md", "reports.md", "workloads.md"],
+    [
+        "checkers.md",
+        "concepts.md",
+        "failures.md",
+        "hunting.md",
+        "liveness.md",
+        "promises.md",
+        "reports.md",
+        "workloads.md",
+    ],
 )
 def test_the_first_command(tmp_path, page, call):
     """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""

@@ -1,0 +1,127 @@
+"""What a run had before its failure, and the experiments that find what the failure needs. Runs are scripted."""
+
+from pathlib import Path
+
+import pytest
+
+from checkers.history import NEMESIS, Op
+from checkers.result import Anomaly, Result
+from harness.diagnosis.fault_types import types_in
+from harness.diagnosis.identity import Identity
+from harness.failures import verifying
+from harness.failures.known import Known, shown_in
+from harness.failures.needs import NeedsSearch, split_off
+from harness.failures.record import Example, Record, Reproducer, failure_id
+from harness.failures.repeating import Trial, Trials
+from harness.planning.spec import RunSpec
+from harness.running.verdict.failures import failures_of
+from harness.storage.trace_file import TraceFile
+from nemeses.fault import Fault
+
+LOST = "set-full:lost"
+SHAPES = {"partition": "isolated-node", "clock": "jump"}
+
+
+def run_with(*families):
+    faults = [
+        Fault(
+            start_ms=100 * n, stop_ms=100 * n + 50, family=name, shape=SHAPES.get(name, "one"), target="one"
+        )
+        for n, name in enumerate(families, 1)
+    ]
+    return RunSpec(faults=faults)
+
+
+class Scripted(Trials):
+    """A run fails if ``fails`` says so of its types of faults and its seed. None: it cannot tell."""
+
+    def run(self, specs):
+        return [self._one(spec) for spec in specs]
+
+    def _one(self, spec):
+        types = types_in(spec.faults)
+        has_failed = self.fails(set(types), spec.seed)
+        failures = self.known.identified("raft", [Identity(LOST, faults=tuple(types))] if has_failed else [])
+        result = "shown" if shown_in(self.record, failures) else "unclear" if has_failed is None else "absent"
+        return Trial(result, spec, failures)
+
+
+def trials_of(spec, fails, failed=0, runs=0):
+    reproducer = Reproducer(
+        sign=LOST, faults=types_in(spec.faults), spec=spec, is_shrunk=True, failed=failed, runs=runs
+    )
+    record = Record(id=failure_id("raft", LOST), title="Lost", system="raft", key=LOST, reproducer=reproducer)
+    trials = Scripted(Known([record]), record, None, Path())
+    trials.fails = fails
+    return trials
+
+
+@pytest.mark.parametrize("one_in", [1, 7])
+@pytest.mark.parametrize(
+    ("families", "sets", "needs"),
+    [
+        (("partition", "power-loss", "clock"), [{"power-loss"}], [["power-loss"]]),
+        (("partition", "power-loss"), [{"power-loss"}, {"kill"}], [["kill"], ["power-loss"]]),
+        (("kill", "clock", "partition"), [{"kill", "partition"}], [["kill", "partition"]]),
+        (("kill", "partition"), [set()], [[]]),
+        (("kill",), [{"kill"}, {"clock"}], [["kill"]]),
+    ],
+)
+def test_the_needs_are_the_fewest_types_and_their_relatives(families, sets, needs, one_in):
+    spec = run_with(*families)
+    trials = trials_of(spec, lambda types, seed: seed % one_in == 0 and any(one <= types for one in sets))
+    NeedsSearch(trials, spec).run()
+    assert trials.record.needs == needs
+    assert trials.record.reproducer.failed == pytest.approx(trials.record.reproducer.runs / one_in, abs=1)
+
+
+def test_a_failure_that_does_not_recur_needs_all_that_its_run_had():
+    spec = run_with("kill", "partition")
+    search = NeedsSearch(trials := trials_of(spec, lambda *_: False), spec)
+    search.run()
+    assert (search.has_recurred, trials.record.needs) == (False, [["kill", "partition"]])
+
+
+def test_runs_that_lacked_the_needs_become_another_failure():
+    trials = trials_of(run_with("power-loss"), None)
+    record = trials.record
+    record.needs = [["power-loss"]]
+    record.examples = [Example(run_with(name), [name]) for name in ("power-loss", "kill")]
+    other = split_off(trials.known, record)
+    assert (other.id, other.state, other.reproducer.faults) == (failure_id("raft", LOST, 2), "open", ["kill"])
+    assert split_off(trials.known, record) is None
+
+
+@pytest.mark.parametrize(
+    ("fails", "failed", "is_gone"),
+    [
+        (lambda *_: False, 3, True),
+        (lambda _, seed: seed == 20, 3, False),
+        (lambda _, seed: seed == 20, 30, True),
+        (lambda *_: None, 30, False),
+    ],
+)
+def test_a_fix_is_verified_in_as_many_runs_as_the_rate_requires(fails, failed, is_gone):
+    spec = run_with("kill")
+    assert verifying.verify(trials_of(spec, fails, failed, 30), spec, lambda _: None).is_gone is is_gone
+
+
+def test_only_the_faults_before_the_anomaly_count():
+    def began(index, family, **detail):
+        return Op(
+            index, index, NEMESIS, "info", family, value={"fault": index, "phase": "start", "detail": detail}
+        )
+
+    read = Op(3, 3, 0, "ok", "read")
+    history = [
+        began(0, "step", shape="crash-on-write", how="power-loss"),
+        began(1, "request", shape="retry"),
+        began(2, "disk", shape="full"),
+        read,
+        began(4, "kill", shape="one"),
+    ]
+    for cited, faults in (([3], ("disk:full", "power-loss")), ([], ("disk:full", "kill", "power-loss"))):
+        [failure] = failures_of(
+            [Result("invalid", "set-full", [Anomaly("lost", cited)])], history, TraceFile(b"")
+        )
+        assert failure.faults == faults
