@@ -21,6 +21,7 @@ from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted, fisher
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
+from harness.executing.entries.journal_entry import Entry
 
 SURE = 0.01
 """The significance level: the probability of a false alarm on any metric when two builds are equal."""

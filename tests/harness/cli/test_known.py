@@ -15,7 +15,8 @@ from tests.text import mentions
 CAMPAIGN = """
 name: c
 baseline: false
-defaults: {system: raft, nodes: 3, time_limit: 0.6, rate: 40, invariants: ["rules.py:first", "rules.py:second"]}
+defaults: {system: raft, nodes: 3, time_limit: 0.6, quiet: 0, rate: 40,
+  invariants: ["rules.py:first", "rules.py:second"]}
 seeds: {start: 1, count: 1}
 """
 BROKEN = "all(core.commit < {} for core in cores.values())"
@@ -26,6 +27,7 @@ def _project(call, monkeypatch):
     del call
     monkeypatch.setenv("SPLITBRAIN_EXPERIMENTS_S", "0")
     monkeypatch.setattr("harness.failures.needs.RATE_RUNS", {True: 4})
+    monkeypatch.setattr("harness.failures.record.MISSED", 0.3)
     monkeypatch.setattr("harness.failures.sightings.RATE_RUNS", 4)
     monkeypatch.setattr("harness.failures.needs.shrink", lambda *_, **__: None)
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
@@ -34,12 +36,12 @@ def _project(call, monkeypatch):
 
 @pytest.fixture
 def campaign(call):
-    """Return a function that breaks the named invariants, and runs a campaign. Each version has a file of its own."""
+    """Return a function that breaks the named invariants, and runs a campaign."""
 
     def run(*broken):
+        tests = {"first": BROKEN.format(2), "second": BROKEN.format(3)}
         rules = (
-            f"def {name}(cores):\n    return {BROKEN.format(n) if name in broken else True}\n"
-            for n, name in enumerate(("first", "second"), 2)
+            f"def {name}(cores):\n    return {name not in broken or test}\n" for name, test in tests.items()
         )
         Path("rules.py").write_text("\n".join(rules))
         forget()
