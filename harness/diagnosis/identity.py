@@ -160,7 +160,7 @@ def identities(
     service = groups.get(("service",), [])
     crashes = [found for (kind, *_), found in groups.items() if kind == "crash"]
     others = [found for found in groups.values() if found is not service]
-    if service and others and (crashes or not _identity(service, faults_before).has_cause):
+    if service and others and (crashes or not _has_own_cause(_identity(service, faults_before))):
         (crashes or others)[0].extend(groups.pop(("service",)))
     return [_identity(found, faults_before) for found in groups.values()]
 
@@ -168,6 +168,11 @@ def identities(
 def stored_identities(results: Sequence[Result], summary: Mapping[str, Any]) -> list[Identity]:
     """Return the failures that were found when a run was checked. Earlier releases stored only the results."""
     return msgspec.convert(summary.get("failures", []), list[Identity]) or identities(results)
+
+
+def _has_own_cause(outage: Identity) -> bool:
+    """A driver's calls also fail when its assertions do."""
+    return outage.has_cause and not outage.error.startswith(("AssertionError", "Violation"))
 
 
 def _group_of(result: Result, anomaly: Anomaly) -> tuple[str, ...]:

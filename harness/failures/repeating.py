@@ -92,7 +92,9 @@ def simulated_trial(known: Known, record: Record, spec: RunSpec) -> Trial:
     failures = known.identified(record.system, recording.failures(results))
     if shown_in(record, failures):
         return Trial("shown", spec, failures)
-    undecided = [one.why for one in results if one.verdict == "unknown" and one.checker == _checker_of(record)]
+    undecided = [
+        one.why for one in results if one.verdict == "unknown" and one.checker == _checker_of(record)
+    ]
     outages = [failure.title for failure in failures if failure.is_total_outage]
     why = next(iter((*undecided, *outages)), "")
     return Trial("unclear" if undecided or outages else "absent", spec, failures, why)
@@ -124,9 +126,10 @@ class Trials:
             return [simulated_trial(self.known, self.record, spec) for spec in specs]
         named = {f"{next(self._numbers):03d}": spec for spec in specs}
         results = self.executor.run(named, self.directory, until=self.until)
-        return [self._trial(spec, results[name], self.directory / name) for name, spec in named.items()]
+        return [self._trial(spec, results[name], name) for name, spec in named.items()]
 
-    def _trial(self, spec: RunSpec, result: Entry | JobError, directory: Path) -> Trial:
+    def _trial(self, spec: RunSpec, result: Entry | JobError, name: str) -> Trial:
+        directory = self.directory / (result.folder if isinstance(result, Entry) else name)
         node_data.delete(directory)
         if isinstance(result, JobError):
             return Trial("unclear", spec, why=result.message or "the time ran out")

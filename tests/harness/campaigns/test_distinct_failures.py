@@ -92,6 +92,7 @@ def stored(directory, *results):
         ([[cycles("G-single")], [cycles("G2-item")], [cycles("internal", "G-single", "G2-item")]], 1),
         ([[cycles("G2-item")], [cycles("G2-item", checker="rw-register")]], 1),
         ([[LOST, outage("timeout")]], 1),
+        ([[check("ask", "raise Violation"), outage("Violation: wrong")]], 1),
         ([[crash("bad log"), crash("no memory")]], 2),
         ([[broken("first")], [broken("second")]], 2),
         ([[broken("first"), broken("second", at=2), LOST], [broken("first")]], 1),

@@ -162,7 +162,7 @@ class Attribution(Experiment):
 
     def _cases_of(self, run: ObservedRun, arms: Sequence[str]) -> list[FailureCase]:
         """Return the cases that already exist for a run's failures."""
-        keys = [(run.failure(signature).name, arms) for signature in run.anomalies]
+        keys = [(f"{signature} {run.failure(signature).key}", arms) for signature in run.anomalies]
         return [self._cases[key] for key in keys if key in self._cases]
 
     def _make_frequent(self, queued: QueuedRun) -> ObservedRun | None:
