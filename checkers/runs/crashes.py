@@ -167,12 +167,14 @@ class Crash(msgspec.Struct):
         ending = ENDING.match(why)
         status = int(ending["status"]) if ending and ending["status"] else None
         signal = self.signal or _other_signal(status)
-        stacks = (event.data.get("stack") for event in self.events)
+        # The stack of an exit belongs to the last words, which may have nothing to do with a signal or a report.
+        reports = [event for event in self.events if event.kind == INNER_CRASH]
+        stacks = (event.data.get("stack") for event in (reports if reports or signal else self.events))
         stack = next((stack for stack in stacks if stack and isinstance(stack, list)), [])
         if self.exit is not None and ending is None and not signal:  # it never ran, or gave its own reason
             return crash_causes.gist(why, nodes) or "exit"
         return crash_causes.cause(
-            reports=[str(event.data.get("line") or "") for event in self.events],
+            reports=[str(event.data.get("line") or "") for event in reports],
             last_words=why[ending.end() :].partition("; see /")[0] if ending else why,
             signal=signal,
             status=status,

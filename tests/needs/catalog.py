@@ -126,10 +126,11 @@ NEEDS = {
     "root": Need(privileged=True, missing=privileges.missing),
     # tools
     "apt": Need(("apt-get", "dpkg"), own_path=True, includes=("root",)),
-    "cc": Need(("cc", "objcopy"), ("gcc",), own_path=True),
+    "cc": Need(("cc", "objcopy", "addr2line"), ("gcc",), own_path=True),
     "chromium": Need(
         ("chromium|chromium-browser|google-chrome|google-chrome-stable|chrome",), ("chromium",), own_path=True
     ),
+    "g++": Need(("g++",), own_path=True, includes=("cc",)),
     "git": Need(("git",), ("git",)),
     "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),
@@ -137,6 +138,7 @@ NEEDS = {
     "older-python": Need(packages=("python3",), missing=_older_python),
     "openssl": Need(("openssl",), ("openssl",)),
     "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
+    "rustc": Need(("rustc",), own_path=True, includes=("cc",)),
     # A child of the test keeps root's permitted capabilities until it executes a program, so its tracer needs them.
     "ptrace": Need(
         privileged=True,

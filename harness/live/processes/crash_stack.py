@@ -31,11 +31,10 @@ def install(spec: RunSpec, cleanup: ExitStack) -> Path | None:
 
 def with_stacks(environment: Mapping[str, str], library: Path | None) -> dict[str, str]:
     """Return a node's environment with the variables that make it print stacks."""
-    added = {} if "RUST_BACKTRACE" in environment else RUST
     if library is None:
-        return {**added, **environment}
+        return dict(environment)
     return {
-        **added,
+        **({} if "RUST_BACKTRACE" in environment else RUST),
         **environment,
         "LD_PRELOAD": f"{environment.get('LD_PRELOAD', '')} {library}".strip(),
         "ASAN_OPTIONS": f"verify_asan_link_order=0:{environment.get('ASAN_OPTIONS', '')}".rstrip(":"),

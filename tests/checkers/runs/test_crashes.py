@@ -195,3 +195,58 @@ def test_a_run_may_stop_only_for_what_no_fault_can_excuse(crash, is_certain):
 def test_the_supervised_run_of_an_earlier_release_is_understood(status, found):
     crash = "panic", {"why": f"exited with status {status}: no database"}
     assert types(checked(crash, ops=fault("kill", "db"), panics_max=1_000_000)) == found
+
+
+def causes(*crashes):
+    """Check nodes that crash in this order, each as ``(node, events...)``, and are restarted."""
+    events = [(node, "started", {}, 0) for node in ("n0", "n1")]
+    for number, (node, *parts) in enumerate(crashes, 1):
+        events += [(node, kind, data, number * 5000) for kind, data in (*parts, ("started", {}))]
+    result = judge(Startup(), *events, exceptions_only=True)
+    return [(anomaly.facts.cause, anomaly.data["count"]) for anomaly in result.anomalies]
+
+
+def test_each_cause_is_one_anomaly_and_the_earliest_comes_first():
+    header, body = (inner(signal="SIGSEGV", stack=[name]) for name in ("header", "body"))
+    found = causes(("n1", EXIT), ("n0", header, SEGFAULT), ("n0", body, SEGFAULT), ("n1", header))
+    assert found == [("exit status 1", 1), ("SIGSEGV in header", 2), ("SIGSEGV in body", 1)]
+
+
+def test_a_child_whose_report_was_thinned_out_has_the_cause_of_the_others():
+    reported = inner(signal="SIGSEGV", stack=["header"])
+    assert causes(("n0", reported), ("n0", inner(signal="SIGSEGV"))) == [("SIGSEGV in header", 2)]
+
+
+@pytest.mark.parametrize(
+    ("why", "cause"),
+    [
+        ("exited with status -11: ERROR: a peer is slow", "SIGSEGV"),
+        ("exited with status -11: 7:M 01:02 # ==> a.c:3 'n > 0' is not true", 'assertion "n > 0" failed'),
+        ("exited with status 1: KeyError: 'k7'", "KeyError"),
+    ],
+)
+def test_the_crashes_of_earlier_releases_have_causes(why, cause):
+    assert causes(("n0", ("panic", {"why": why}))) == [(cause, 1)]
+
+
+@pytest.mark.parametrize(
+    ("why", "code", "cause"),
+    [
+        ("KeyError: ('n1', 7)", "entries[index]", "KeyError in apply"),
+        ("AssertionError: 7", 'assert index > 0, f"{index}"', 'assertion "index > 0" failed in apply'),
+    ],
+)
+def test_the_cause_of_an_exception_in_a_protocol(why, code, cause):
+    frame = {"file": "core.py", "line": 7, "function": "apply", "code": code}
+    assert causes(("n0", ("panic", {"why": why, "cause": "exception", "traceback": [frame]}))) == [(cause, 1)]
+
+
+def test_a_failed_start_has_the_cause_of_its_exit():
+    failed = "node n0 exited immediately with status -11; it logged: loading | done"
+    events = [
+        inner(signal="SIGSEGV", stack=["load"]),
+        SEGFAULT,
+        ("panic", {"why": failed, "failed_start": True}),
+    ]
+    result = judge(Startup(), *(("n0", kind, data, 5000) for kind, data in events))
+    assert [anomaly.facts.cause for anomaly in result.anomalies] == ["SIGSEGV in load"]
