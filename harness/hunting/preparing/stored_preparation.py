@@ -38,7 +38,7 @@ SHELL_VARIABLES = frozenset({"_", "OLDPWD", "PYTEST_CURRENT_TEST"})
 """These variables change from one command to the next."""
 
 
-class _Stored(msgspec.Struct, kw_only=True):
+class _PreparationFile(msgspec.Struct, kw_only=True):
     format: Literal[1] = 1
     key: str
     made_at: float
@@ -64,12 +64,12 @@ class StoredPreparation:
 
     def read(self) -> tuple[SearchSpace, Trials, Use] | None:
         """Return the prepared space, the trials and what their clusters used; None if the hunt must prepare."""
-        stored = read_json(self._file, _Stored)
+        stored = read_json(self._file, _PreparationFile)
         if stored is None or stored.key != self._key or not 0 <= time.time() - stored.made_at < KEPT_S:
             return None
         return self._applied(stored), stored.trials, stored.use
 
-    def _applied(self, stored: _Stored) -> SearchSpace:
+    def _applied(self, stored: _PreparationFile) -> SearchSpace:
         return replace(
             self._space,
             base=replace(self._space.base, recovery_s=stored.recovery_s),
@@ -83,7 +83,7 @@ class StoredPreparation:
         """Keep a preparation, unless it found something against the system."""
         if self._key is None or use.is_starved or not self._is_clean(prepared, trials):
             return
-        stored = _Stored(
+        stored = _PreparationFile(
             key=self._key,
             made_at=time.time(),
             trials=replace(trials, logs={}),
