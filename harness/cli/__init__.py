@@ -43,6 +43,7 @@ GROUPS = {
     "Investigate a failure": {
         "replay": "Repeat a run and compare the results (exactly, if simulated or in the guest).",
         "shrink": "Find the smallest run that still fails in the same way.",
+        "bisect": "Find the commit that brought a failure.",
         "report": "Regenerate the report.html of a run or a campaign.",
         "serve": "Browse the stored runs with a local web server.",
         "compare": "Compare two campaigns and report regressions in the second.",
