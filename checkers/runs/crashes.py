@@ -46,6 +46,8 @@ ENDING = re.compile(
 """what the harness writes before a node's last words (harness/live/cluster.py and members/startup.py)"""
 SAME_CRASH_NS = 2 * SECOND
 """A node's events belong to one crash if they come this soon after the first, and before the next start."""
+DYING_NS = 30 * SECOND
+"""A process may take this long from its report to its end, as when it dumps its memory."""
 REACTION_NS = 2 * SECOND
 """A node may notice a disk error or a lack of memory this long after the fault has ended."""
 STARTING_NS = SECOND
@@ -118,6 +120,8 @@ class Crash(msgspec.Struct):
     """whether the node had finished its start"""
     is_survived: bool = False
     """whether the node ran again afterwards"""
+    previous: Crash | None = None
+    """the node's crash before this one, since its latest start"""
 
     @property
     def node(self) -> str:
@@ -158,6 +162,27 @@ class Crash(msgspec.Struct):
             return f"ended by {self.signal} while it was being stopped: {self.line}".removesuffix(": ")
         return self.line or f"a child process was ended by {self.signal}"
 
+    @property
+    def last_words(self) -> str:
+        why = str(self.events[-1].data.get("why") or "")
+        ending = ENDING.match(why)
+        return why[ending.end() :].partition("; see /")[0] if ending else why
+
+    def with_reports(self) -> Crash:
+        """Join the end of a process with the reports that it gave a while before.
+
+        They may also be a child's, so this only names a crash, and never excuses it.
+        """
+        whole, end, words = self, self.events[-1], self.last_words
+        while end.kind != INNER_CRASH and (report := whole.previous) and end.time - report.time <= DYING_NS:
+            is_alike = (self.signal and report.signal == self.signal) or (words and words in report.line)
+            if report.events[-1].kind != INNER_CRASH or not is_alike:
+                break
+            whole = msgspec.structs.replace(
+                whole, events=report.events + whole.events, previous=report.previous
+            )
+        return whole
+
     def cause(self, nodes: Sequence[str]) -> str:
         """Return a text that is equal for the crashes of one bug. ``nodes`` are the names that it must not have."""
         data = self.events[-1].data
@@ -175,7 +200,7 @@ class Crash(msgspec.Struct):
             return crash_causes.gist(why, nodes) or "exit"
         return crash_causes.cause(
             reports=[str(event.data.get("line") or "") for event in reports],
-            last_words=why[ending.end() :].partition("; see /")[0] if ending else why,
+            last_words=self.last_words,
             signal=signal,
             status=status,
             stack=stack,
@@ -236,7 +261,9 @@ class Crashes:
         if not _shows_crash(event):
             return
         if latest is None or event.time - latest.time > SAME_CRASH_NS:
-            latest = Crash([], had_started)
+            latest = Crash(
+                [], had_started, previous=next(reversed(self._since_start.get(event.node, [])), None)
+            )
             self.all.append(latest)
             self._since_start.setdefault(event.node, []).append(latest)
         latest.events.append(event)
@@ -251,7 +278,7 @@ class Crashes:
         """Return the crash that a node's latest event belongs to. A failed start repeats the exit just before it."""
         for crash in self._since_start.get(event.node, [])[-1:]:
             if crash.events[-1] == event or (crash.exit and event.time - crash.exit.time <= SAME_CRASH_NS):
-                return crash
+                return crash.with_reports()
         return Crash([event], had_started=False)
 
     def excuse(self, crash: Crash, faults: Sequence[Fault]) -> Excuse | None:
@@ -327,11 +354,17 @@ def _has_left_damage(fault: Fault, node: str) -> bool:
     return bool(damage_of(fault, node).get("up")) and fault.detail.get("shape") != "lost"
 
 
+def _order(crash: Crash) -> tuple[int, int]:
+    return crash.time, crash.events[0].index
+
+
 def anomalies(crashes: Sequence[Crash], nodes: Sequence[str]) -> Iterator[Anomaly]:
     """Describe the crashes that are failures, with one anomaly for each cause, the earliest first."""
     by_cause: dict[str, list[Crash]] = {}
     latest: dict[tuple[str, str], str] = {}
-    for crash in sorted(crashes, key=lambda crash: crash.time):
+    wholes = {crash.events[0].index: crash for crash in map(Crash.with_reports, crashes)}
+    joined = {event.index for crash in wholes.values() for event in crash.events[1:]}
+    for crash in sorted((wholes[index] for index in wholes.keys() - joined), key=_order):
         cause, kind = crash.cause(nodes), (crash.node, crash.signal)
         if cause == crash.signal and crash.events[-1].kind == INNER_CRASH:
             cause = latest.get(kind, cause)  # of a flood of children's crashes, only some have their report

@@ -10,7 +10,7 @@ import subprocess
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import groupby
+from itertools import groupby, islice
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
@@ -62,7 +62,7 @@ RUNTIME_FUNCTION = re.compile(
     r".*/(?:zap|logrus|zerolog|[gk]log|capnslog)[./]"
 )
 HELPER = re.compile(
-    r"panic|assert|abort|fatal|backtrace|stack_?trace|sig\w*handler|crash_?(?:report|handler)|unreachable|"
+    r"panic|assert|abort|fatal|backtrace|stack_?trace|sig\w*handler|(?:crash|bug)_?(?:report|handler)|unreachable|"
     r"^(?:die|ExceptionalCondition|errfinish|<?unknown>?)$",
     re.IGNORECASE,
 )
@@ -95,9 +95,10 @@ def own_stack(report: bytes) -> list[str]:
         first.partition('"stacktrace":')[2].replace(r"\n", "\n").replace(r"\t", "\t").lstrip(' "') or first
     )
     frames = _frames([line[:LINE_MAX].rstrip() for line in f"{first}\n{rest}".split("\n")])
-    names = [frame.name[:NAME_MAX] for frame in _with_symbols(frames) if frame.is_own]
-    recursive = sorted(name for name, count in Counter(names).items() if count >= RECURSION)
-    return (recursive or [name for name, _ in groupby(names)])[:FUNCTIONS_MAX]
+    recursive = [frame for frame, count in Counter(frames).items() if count >= RECURSION]
+    if names := sorted(set(_own_names(recursive))):
+        return names[:FUNCTIONS_MAX]
+    return [name for name, _ in islice(groupby(_own_names(frames)), FUNCTIONS_MAX)]
 
 
 def stack_of_exit(log: Path, last_words: str) -> list[str]:
@@ -158,16 +159,16 @@ def _short(function: str) -> str:
     return function_name(function)
 
 
-def _with_symbols(frames: list[Frame]) -> Iterator[Frame]:
-    """Name the frames of crash_stack.c, which knows only exported functions."""
-    offsets: dict[str, list[str]] = {}
+def _own_names(frames: list[Frame]) -> Iterator[str]:
+    """crash_stack.c knows only exported functions. To look up others blocks the run, so this does it on demand."""
+    symbols: dict[str, dict[int, list[str]]] = {}
     for frame in frames:
-        if frame.offset and not RUNTIME_FILE.search(frame.file):
-            offsets.setdefault(frame.file, []).append(frame.offset)
-    symbols = {file: _functions_at(file, wanted) for file, wanted in offsets.items()}
-    for frame in frames:
-        functions = symbols.get(frame.file, {}).get(int(frame.offset or "0", 16))
-        yield from [Frame(function, _short(function)) for function in functions] if functions else [frame]
+        if frame.offset and frame.file not in symbols and not RUNTIME_FILE.search(frame.file):
+            offsets = [other.offset for other in frames if other.offset and other.file == frame.file]
+            symbols[frame.file] = _functions_at(frame.file, offsets)
+        functions = symbols.get(frame.file, {}).get(int(frame.offset or "0", 16), [])
+        named = [Frame(function, _short(function)) for function in functions] or [frame]
+        yield from (each.name[:NAME_MAX] for each in named if each.is_own)
 
 
 def _functions_at(file: str, offsets: list[str]) -> dict[int, list[str]]:

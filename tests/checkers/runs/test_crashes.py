@@ -250,3 +250,20 @@ def test_a_failed_start_has_the_cause_of_its_exit():
     ]
     result = judge(Startup(), *(("n0", kind, data, 5000) for kind, data in events))
     assert [anomaly.facts.cause for anomaly in result.anomalies] == ["SIGSEGV in load"]
+
+
+@pytest.mark.parametrize(
+    ("report", "end", "expected"),
+    [
+        (inner(signal="SIGSEGV", stack=["put"]), SEGFAULT, ["SIGSEGV in put"]),
+        (inner(signal="SIGBUS", stack=["put"]), SEGFAULT, ["SIGBUS in put", "SIGSEGV"]),
+        (
+            inner(line="PANIC: torn", stack=["put"]),
+            exited(-6, why="exited with status -6: PANIC: torn"),
+            ["panic: torn in put"],
+        ),
+    ],
+)
+def test_a_slow_end_has_the_cause_of_its_report(report, end, expected):
+    result = judge(Startup(), ("n0", "started", {}, 0), ("n0", *report, 5000), ("n0", *end, 11000))
+    assert [anomaly.facts.cause for anomaly in result.anomalies] == expected
