@@ -81,6 +81,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/results/starvation.py",
         "harness/systems/embedded.py",
         "harness/systems/user_client.py",
+        "harness/cli/bisect.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",
         "harness/cli/signals.py",
