@@ -35,7 +35,7 @@ SEEDS = 2**63
 
 
 class Trial(NamedTuple):
-    """What one run says about a failure. It is ``unclear`` if the run could not have shown it, for the reason ``why``."""
+    """What one run says about a failure. ``unclear``: it could not have shown it, for the reason ``why``."""
 
     result: Literal["shown", "absent", "unclear"]
     spec: RunSpec

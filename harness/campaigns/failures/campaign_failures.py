@@ -151,12 +151,16 @@ class CampaignFailures:
 
     def remember(self, campaign: Path) -> None:
         """Add the campaign's results to the store. Call it after shrinking, which improves the reproducers."""
-        for found, record in self._successors().items():
+        successors = self._successors()
+        # Other commands may have changed the records meanwhile.
+        self.known = self.sightings.known = Known.load(self.known.store)
+        for found, record in successors.items():
             self.sightings.by_id[found].first = record.first
             if record.id in self.known.records:
                 self.known.drop(record)
         for rerun, attempts in self._attempts():
-            self._add_attempts(rerun, attempts)
+            if present := self.known.records.get(rerun.record.id):
+                self._add_attempts(rerun._replace(record=present), attempts)
         directories = {found: campaign / run.folder for found, run in self._examples().items()}
         for run in list(directories.values()):
             for directory, failure in other_failures(run):
@@ -171,12 +175,11 @@ class CampaignFailures:
     def _add_attempts(self, rerun: Rerun, attempts: list[Entry]) -> None:
         """Note whether a reproducer still fails. Passes lower its rate only if the failure is still there."""
         record, reproducer = rerun.record, rerun.record.reproducer
-        assert reproducer is not None
         telling = [attempt for attempt in attempts if is_telling(record, attempt)]
         failed = sum(shown_in(record, attempt.failures) is not None for attempt in attempts)
         if failed or telling:
             record.gone = "" if failed else record.gone or utc_now()
-        if not rerun.spec.simulated and (failed or record.id in self.sightings.by_id):
+        if reproducer and not rerun.spec.simulated and (failed or record.id in self.sightings.by_id):
             reproducer.failed += failed
             reproducer.runs += max(failed, len(telling))
 

@@ -21,6 +21,7 @@ from harness.planning.spec import RunSpec
 from harness.storage.run_ids import run_id
 from harness.storage.store import Store
 from tests.command_line import Call, refused
+from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.fakes import install
 from tests.text import mentions
 
@@ -139,6 +140,17 @@ def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch:
     code, _, state = run(call, CAMPAIGN.replace("start: 1", "start: 5"))
     assert [(one.state, one.counts) for one in state.known] == [("again", False)]
     assert code == 0
+
+
+def test_campaigns_that_overlap_keep_each_others_counts(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    run(call)
+    longer = CampaignFailures(Known.load(Store(Path("store"))), [RunSpec()])
+    longer.add(entry(), RunSpec())
+    run(call)
+    longer.remember(Path())
+    record = Known.load(Store(Path("store"))).records[NAME]
+    assert (record.failed_runs, record.runs) == (2, 7)
 
 
 def test_another_system_is_left_alone(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
