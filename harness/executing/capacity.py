@@ -25,8 +25,8 @@ CPU_SHARE = 0.75
 CPU_SHARE_MIN, CPU_SHARE_MAX = 0.5, 0.9
 STARVED_STEP, UNSTARVED_STEP = -0.03, 0.002
 """Each run changes the share by one of these steps, so it settles where one run in sixteen is starved."""
-BUSY_SHARE = 0.25
-"""Even if other programs leave no CPU idle, clusters may use this share of the CPUs."""
+BUSY_SHARE = 1 / 3
+"""Even if other programs leave no CPU idle, clusters may use this much of what they would otherwise get."""
 MEMORY_SHARE = 0.5
 """All clusters together may use this share of the available memory."""
 
@@ -166,7 +166,7 @@ class Capacity:
             return self.cores_if_idle
         reserve = (1 - self._share) * self.cores
         available = window.idle + window.needed - reserve
-        return min(self.cores_if_idle, max(BUSY_SHARE * self.cores, available))
+        return min(self.cores_if_idle, max(BUSY_SHARE * self.cores_if_idle, available))
 
     def bears_growth(self, factor: float) -> bool:
         """Return whether the CPUs would be within their share if all their recent work grew by this factor."""

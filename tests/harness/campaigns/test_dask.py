@@ -95,7 +95,10 @@ def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any)
 
 @pytest.mark.nightly
 def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
-    Path("c.yaml").write_text(CAMPAIGN.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
+    correct = CAMPAIGN.replace(
+        "bug: acknowledges-before-sync, ", ""
+    )  # A failure would stand despite the limit.
+    Path("c.yaml").write_text(correct.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
     called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
     assert called.code == 0, called.out + called.err
     assert mentions(newest().runs[0].why, "time limit", "1 s")
@@ -180,7 +183,7 @@ def test_real_clusters_go_to_workers_that_have_what_they_need(
             ask.machines_for(RunSpec(system=str(file), env="process")) for file in (client, "needy.py")
         ]
     assert machines == [1, 0]
-    monkeypatch.setattr("harness.campaigns.runner.attempt", None)  # nothing may run here
+    monkeypatch.setattr("harness.executing.executor.attempt", None)  # nothing may run here
     Path("c.yaml").write_text(
         "name: c\nbaseline: false\ngate: {unknown: 1}\n"
         f"defaults: {{system: {client}, env: process, nodes: 1, time_limit: 0.3, quiet: 0, rate: 50}}\n"
