@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -12,8 +13,7 @@ import msgspec
 from checkers.formats._errors import ambiguous
 from checkers.formats._fields import NotAnOpError
 
-_INTEGERS = re.compile(r"(?:(?:0|-?[1-9][0-9]{0,18}+)?+,)*+")
-"""cells that are empty or plain integers, each followed by a comma"""
+_integers = msgspec.json.Decoder(list[int | None])
 _INTEGER = re.compile(r"-?(0|[1-9]\d{0,3999})")
 _FLOAT = re.compile(r"-?\d+\.\d+([eE][+-]?\d+)?")
 _SCIENTIFIC = re.compile(r"(-?\d)(?:[.,](\d+))?E\+(\d{1,3})")
@@ -39,9 +39,11 @@ _WORDS: dict[str, Any] = {"": None, "nil": None, "null": None, "none": None, "tr
 
 def column_values(cells: Sequence[str], role: str | None) -> list[Any]:
     """Return the ``cell_value`` of each cell. Raises NotAnOpError."""
-    text = ",".join(cells) + ","
-    if _INTEGERS.fullmatch(text) and text.count(",") == len(cells):
-        return [int(cell) if cell else None for cell in cells]
+    text = ",".join([cell or "null" for cell in cells] if "" in cells else cells)
+    with suppress(msgspec.DecodeError):
+        numbers = _integers.decode(f"[{text}]")
+        if len(numbers) == len(cells):  # else a cell has a comma
+            return numbers
     values = {cell: cell_value(cell, role) for cell in set(cells)}
     return [*map(values.__getitem__, cells)]
 

@@ -6,7 +6,6 @@ Rows are handed to the fast parser (checkers/kernels) as JSON Lines. Those that 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -17,18 +16,11 @@ from checkers.columns import History
 from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._forms import take
-from checkers.formats._input import PIECE_BYTES
 from checkers.formats._rows import Rows
 from checkers.formats._vocabulary import FIELDS
 from checkers.history import MalformedHistoryError
 from checkers.kernels import COMPILED, text, view
 from checkers.kernels.json_ops import JsonParser
-
-Row = tuple[int, list[str]]
-"""a line's number, and its cells"""
-
-BATCH_MAX = 1000
-"""how many rows are parsed together, at most"""
 
 _Line = msgspec.defstruct(
     "_Line", [(name, Any, None) for name in (*FIELDS, "by_hand")], omit_defaults=True, gc=False
@@ -45,21 +37,7 @@ class Table:
         self._parser = JsonParser()
         self._rows = Rows(self._parser, fields)
         self._parser.default_f = self._rows.string("txn")
-        self._batch_size = 16
         self.fields = self._rows.fields
-
-    def batches(self, rows: Iterator[Row]) -> Iterator[list[Row]]:
-        """Yield the rows in batches of about ``PIECE_BYTES``. Those before an error come before it."""
-        while True:
-            batch: list[Row] = []
-            try:
-                batch.extend(islice(rows, self._batch_size))
-            except MalformedHistoryError:
-                yield from [batch] if batch else []
-                raise
-            if not batch:
-                return
-            yield batch
 
     def add_row(self, line: int, form: dict[str, Any]) -> None:
         try:
@@ -84,7 +62,6 @@ class Table:
             yield from range(count)
             return
         parser, size = self._parser, len(data)
-        self._batch_size = max(1, min(BATCH_MAX, 2 * count, count * PIECE_BYTES // size))
         self._rows.piece(size)
         parser.buffer(view(bytearray(data + b"\0")), size)
         row = at = 0
@@ -106,7 +83,7 @@ class Table:
                 by_hand = [
                     flag or cell is not None or None for flag, cell in zip(by_hand, cells, strict=True)
                 ]
-        if None in standard["f"] and "info" in standard["type"]:  # such a row may be a marker
+        if not all(standard["f"]) and "info" in standard["type"]:  # such a row may be a marker
             by_hand = [
                 flag or kind == "info" or None for flag, kind in zip(by_hand, standard["type"], strict=True)
             ]

@@ -14,19 +14,27 @@ from __future__ import annotations
 import csv
 import io
 from collections.abc import Iterator, Sequence
-from itertools import islice, zip_longest
+from itertools import chain, islice, zip_longest
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 from checkers.columns import History
 from checkers.formats._cells import cell_value, column_values
 from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields, NotAnOpError, is_time
-from checkers.formats._input import COMMENT, OP_BYTES_MAX
-from checkers.formats._table import Row, Table
+from checkers.formats._input import COMMENT, OP_BYTES_MAX, PIECE_BYTES
+from checkers.formats._table import Table
 from checkers.formats._vocabulary import FIELDS, FIELDS_MAX
 from checkers.unused import flags
 
+if TYPE_CHECKING:
+    from _csv import Reader
+
+Row = tuple[int, list[str]]
+"""a line's number, and its cells"""
+
+BATCH_MAX = 1000
+"""how many rows are parsed together"""
 SEPARATORS = ",;\t|"
 HEADER_ROWS = 20
 """the header must be among this many first lines of the file"""
@@ -41,8 +49,8 @@ TOO_WIDE = (
 def read(path: Path, fields: Fields | None = None) -> History:
     """Read a history. Raises MalformedHistoryError and OSError."""
     table = Table(path, fields)
-    names, roles, rows = _table(path, table.fields)
-    for batch in table.batches(rows):
+    names, roles, batches = _table(path, table.fields)
+    for batch in filter(None, batches):
         lines, cells = zip(*batch, strict=True)
         try:
             columns = _columns(names, roles, cells)
@@ -56,20 +64,21 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
     """Yield each row as a map without its empty cells, with its line. Raises MalformedHistoryError."""
-    names, roles, rows = _table(path, fields)
-    for line, row in rows:
+    names, roles, batches = _table(path, fields)
+    for line, row in chain.from_iterable(batches):
         yield line, _form(path, line, names, roles, row)
 
 
-def _table(path: Path, fields: Fields) -> tuple[list[str], list[str | None], Iterator[Row]]:
+def _table(path: Path, fields: Fields) -> tuple[list[str], list[str | None], Iterator[list[Row]]]:
     """Return the names and roles of the columns, and the rows that are no comments. Raises MalformedHistoryError."""
-    rows = _rows(path, fields)
-    names = next(rows)[1]
+    batches = _rows(path, fields)
+    [(_, names)] = next(batches)
     fields.declare(filter(None, names))
     fields.is_table = True
     roles = [*map(fields.role, names)]
     # If all rows begin like a comment, the mark is a part of a name, as in ``#1``.
-    has_plain = any(len(row) > 2 and not _is_marked(row) for _, row in islice(_rows(path, fields), 1, None))
+    rows = islice(chain.from_iterable(_rows(path, fields)), 1, None)
+    has_plain = any(len(row) > 2 and not _is_marked(row) for _, row in rows)
 
     def is_comment(line: int, row: list[str]) -> bool:
         is_full = sum(map(bool, row)) >= max(len(names) - 2, 2)
@@ -81,42 +90,79 @@ def _table(path: Path, fields: Fields) -> tuple[list[str], list[str | None], Ite
         fields.markers += 1
         return True
 
-    return names, roles, (one for one in rows if one[1][0][:1].isalnum() or not is_comment(*one))
+    def uncommented(batch: list[Row]) -> list[Row]:
+        return batch if _begin_with_words(batch) else [row for row in batch if not is_comment(*row)]
+
+    return names, roles, map(uncommented, batches)
 
 
 def _is_marked(row: Sequence[str]) -> bool:
     return COMMENT.match(row[0].encode()) is not None
 
 
-def _rows(path: Path, fields: Fields) -> Iterator[Row]:
-    """Yield the names of the columns and then the rows, each with its line. Raises MalformedHistoryError."""
+def _begin_with_words(batch: Sequence[Row]) -> bool:
+    """Return whether all rows begin with a letter or a digit, so that none is empty, a rule or a comment."""
+    initials = "".join([row[0][:1] for _, row in batch if row])
+    return len(initials) == len(batch) and initials.isalnum()
+
+
+def _rows(path: Path, fields: Fields) -> Iterator[list[Row]]:
+    """Yield the names of the columns alone, and then the rows in batches. Raises MalformedHistoryError."""
     csv.field_size_limit(OP_BYTES_MAX)
     with path.open("rb") as raw, io.TextIOWrapper(raw, "utf-8-sig", newline="") as file:
-        line, widths, last_line, width = 1, set[int](), 0, 0
         try:
             skipped, separator, names = _start(list(islice(file, HEADER_ROWS)), fields)
             file.seek(0)
             table = csv.reader(file, delimiter=separator, skipinitialspace=True, strict=True)
             names = names or _names(next(row for row in table if table.line_num > skipped))
-            yield line, names
-            line, first = table.line_num + 1, names[0].lower()
-            for row in table:
-                if len(row) > FIELDS_MAX:
-                    fail_at(path, line, TOO_WIDE)
-                is_usual = bool(row) and row[0].isalnum() and row[0].lower() != first  # a shortcut
-                if line > skipped and (is_usual or _has_data(row, names)):
-                    yield line, row
-                    widths.add(width)
-                    last_line, width = line, len(row) if is_usual or not _is_marked(row) else 0
-                line = table.line_num + 1
         except (csv.Error, NotAnOpError) as e:
-            fail_at(path, line, str(e))
+            fail_at(path, 1, str(e))
+        yield [(1, names)]
+        widths: set[int] = set()
+        last: list[Row] = []
+        for batch in _batches(path, table, raw):
+            if (widest := max([len(row) for _, row in batch])) > FIELDS_MAX:
+                fail_at(path, next(line for line, row in batch if len(row) == widest), TOO_WIDE)
+            if batch[0][0] > skipped and _begin_with_words(batch) and not _may_have_header(batch, names):
+                rows = batch
+                widths.update([len(row) for _, row in rows[:-1]])
+            else:
+                rows = [(line, row) for line, row in batch if line > skipped and _has_data(row, names)]
+                widths.update(len(row) for _, row in rows[:-1] if not _is_marked(row))
+            if rows:
+                widths.update(len(row) for _, row in last if not _is_marked(row))
+                last = rows[-1:]
+                yield rows
         # Some writers leave out empty cells at the end of a row. Then earlier rows are as short.
         raw.seek(-1, io.SEEK_END)
-        usual = min if raw.read() in b"\r\n" else max
-        if 2 < width < min(len(names), usual(widths - {0, 1, 2}, default=len(names))):
-            what = f"the last row has {width} of {len(names)} cells, so the file may be truncated"
-            fail_at(path, last_line, f"{what}; delete the row, or add the separators of its empty cells")
+        usual = (min if raw.read() in b"\r\n" else max)(widths - {0, 1, 2}, default=len(names))
+        for line, row in last:
+            if 2 < len(row) < min(len(names), usual) and not _is_marked(row):
+                what = f"the last row has {len(row)} of {len(names)} cells, so the file may be truncated"
+                fail_at(path, line, f"{what}; delete the row, or add the separators of its empty cells")
+
+
+def _batches(path: Path, table: Reader, raw: BinaryIO) -> Iterator[list[Row]]:
+    """Yield the rows of ``table``, up to ``PIECE_BYTES`` of ``raw`` at a time. Raises MalformedHistoryError."""
+    count = 16
+    while True:
+        batch: list[Row] = []
+        begin, line = raw.tell(), table.line_num + 1
+        try:
+            for row in islice(table, count):
+                batch.append((line, row))
+                line = table.line_num + 1
+        except csv.Error as e:
+            yield from [batch] if batch else []  # it may have an earlier error
+            fail_at(path, line, str(e))
+        if not batch:
+            return
+        count = max(1, min(BATCH_MAX, 2 * count, count * PIECE_BYTES // (raw.tell() - begin + 1)))
+        yield batch
+
+
+def _may_have_header(batch: Sequence[Row], names: Sequence[str]) -> bool:
+    return names[0].lower() in map(str.lower, {row[0].rstrip().rstrip('"') for _, row in batch})
 
 
 def _has_data(row: Sequence[str], names: Sequence[str]) -> bool:
