@@ -13,6 +13,7 @@ from splitbrain_loader.names import own_packages
 def _tune_for_check() -> None:
     """Skip work that is a large part of a short check. Other commands pass their environment on to nodes."""
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # numpy would start a thread for each core
+    gc.set_threshold(500_000)  # most of what a checker makes lives until its end
 
 
 def _exit_if_overwritten() -> None:

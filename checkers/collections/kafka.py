@@ -226,11 +226,11 @@ class Kafka(Running):
     def began(self, op: Op, position: int) -> None:
         if op.f in MESSAGE_FUNCTIONS:
             self._precedence.began(op, position)
-            found = batches(op)
-            self._sending[op.process] = sends_among(found)
-            for batch in found:
+            sending = self._sending[op.process] = []
+            for batch in batches(op):
                 if batch.kind == SEND:
-                    self._log(batch.key).add(Send(batch.rows[0][1], op))
+                    value = batch.rows[0][1]
+                    sending.append((batch.key, self._log(batch.key).add(Send(value, op))))
         else:
             is_marked = self._final_from is not None and op.index >= self._final_from
             self._commits.began(op, is_final=self._is_final or is_marked)
@@ -238,15 +238,20 @@ class Kafka(Running):
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
         self._delivery.ended(invoke, op)
         if invoke.f in MESSAGE_FUNCTIONS:
-            self._precedence.ended(invoke, op, end)
+            # Witnesses stay in memory until the end, and explanations do not quote their results.
+            by = Witness(
+                invoke, Op(op.index, op.time, op.process, op.type, op.f, op.key, None, op.node, op.error)
+            )
+            self._precedence.ended(invoke, by.done, end)
             sending = self._sending.pop(op.process)
-            self._record_send_outcomes(invoke, op, sending)
+            if sending:
+                self._record_send_outcomes(invoke, op, sending)
             if op.type == "ok":
-                self._on_ok(invoke, op, sending)
+                self._on_ok(by, op, sending)
             else:
                 self._record_uncommitted_polls(invoke, op)
             if op.type == "info" and sending:
-                self._check_order(Witness(invoke, op), [one for one in batches(invoke) if one.kind == SEND])
+                self._check_order(by, [one for one in batches(invoke) if one.kind == SEND])
                 self._defer_indeterminate_sends(invoke, op, sending)
         elif invoke.f in ("assign", "subscribe"):
             if op.type != "fail":
@@ -296,33 +301,36 @@ class Kafka(Running):
                 log.sends[name].confirmed = True
                 self._record_offset(log, message, name, by)
 
-    def _on_ok(self, invoke: Op, op: Op, sending: Names) -> None:
-        by = Witness(invoke, op)
-        found = batches(op)
+    def _on_ok(self, by: Witness, op: Op, sending: Names) -> None:
+        invoke, found = by.invoke, batches(op)
         if sends_among(found) != sending:
             raise MalformedHistoryError(
                 f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
                 f"{op.value!r}, expected {invoke.value!r}"
             )
         self._delivery.succeeded(by, found)
-        own, polled = set(sending), []
-        always_check = self._prefilled or bool(own)
+        polled: list[int] = []
+        always_check = self._prefilled or bool(sending)
         for batch in found:
             key = batch.key
             log = self._logs.get(key) or self._log(key)
+            if batch.kind == SEND:
+                [(offset, value)] = batch.rows
+                if offset is not None:
+                    self._record_offset(log, Message(SEND, key, offset, value), identity(value), by)
+                continue
             for offset, value in batch.rows:
                 name = value if type(value) is int else identity(value)
-                if batch.kind == SEND:
-                    if offset is not None:
-                        self._record_offset(log, Message(SEND, key, offset, value), name, by)
-                    continue
                 # Most messages were polled before, by other consumers, and show nothing new.
                 seen = log.polled_at.get(offset)
                 if seen is None or seen.name != name or always_check:
-                    self._poll(log, Message(POLL, key, offset, value), name, by, is_own=(key, name) in own)
+                    self._poll(
+                        log, Message(POLL, key, offset, value), name, by, is_own=(key, name) in sending
+                    )
                     seen = log.polled_at[offset] = self._precedence.message(key, name)
                 polled.append(seen.number)
-        self._counts["sends"] += len(sending)
+        if sending:
+            self._counts["sends"] += len(sending)
         if polled or invoke.f == "poll":
             self._counts["polls"] += 1
             self._counts["messages_polled"] += len(polled)
@@ -432,14 +440,18 @@ class Kafka(Running):
         if process in self._subscribed and by.invoke.f != "send":
             self._counts["polls_subscribed"] += 1
         for batch in found:
-            kind, key = name = batch.kind, batch.key
+            name = batch.kind, batch.key
             before = last.get(name)
+            offset = None if before is None else before.offset
+            if batch.is_consecutive and offset is not None and batch.rows[0][0] == offset + 1:
+                offset, value = batch.rows[-1]
+                last[name] = Step(batch.kind, batch.key, offset, value, by)
+                continue
             for offset, value in batch.rows:
-                step = Step(kind, key, offset, value, by)
+                step = last[name] = Step(batch.kind, batch.key, offset, value, by)
                 if before is not None and (before.offset is None or offset != before.offset + 1):
                     self._check_gap(before, step)
                 before = step
-            last[name] = step
 
     def _check_gap(self, before: Step, step: Step) -> None:
         """Check two consecutive messages of a process whose offsets are not known to be consecutive."""

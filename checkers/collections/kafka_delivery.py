@@ -66,19 +66,18 @@ class Delivery:
     def succeeded(self, by: Witness, found: Sequence[Batch]) -> None:
         """Add the messages of a successful send, poll or transaction."""
         process = by.done.process
-        polled = [batch for batch in found if batch.kind == POLL]
-        if len(polled) < len(found):
-            self._at_end.clear()
-        elif found:
+        positions = self._positions.setdefault(process, {})
+        if found:
             self._at_end.pop(process, None)
         else:
             self._at_end[process] = by
-        positions = self._positions.setdefault(process, {})
-        for batch in polled:
-            position = positions.get(batch.key, -1)
-            for offset, _ in batch.rows:
-                position = offset if offset > position else position  # noqa: FURB136 (a call is slower)
-            positions[batch.key] = position
+        for batch in found:
+            if batch.kind != POLL:
+                self._at_end.clear()
+                continue
+            greatest = batch.rows[-1][0] if batch.is_consecutive else max(offset for offset, _ in batch.rows)
+            if greatest > positions.get(batch.key, -1):
+                positions[batch.key] = greatest
 
     def undelivered(self, log: Log) -> Undelivered | None:
         """Return the messages of the consumer that lacks the most, or None if no consumer at the end lacks any."""

@@ -30,6 +30,8 @@ class Batch(msgspec.Struct, gc=False):
     kind: str
     key: str
     rows: Sequence[Any]
+    is_consecutive: bool = True
+    """whether each offset is one above the one before it"""
 
 
 def batches(op: Op) -> list[Batch]:
@@ -87,15 +89,26 @@ def indeterminate_sends(invoke: Op, op: Op) -> list[Message]:
 def _polled(op: Op, got: Any) -> list[Batch]:
     if got is None or (op.type != "ok" and isinstance(got, SEQUENCES)):
         return []
+    found, odd = [], []
     try:
-        odd = [offset for rows in got.values() for offset, _ in rows if type(offset) is not int]
+        for key, rows in got.items():
+            following, is_consecutive = None, True
+            for offset, _ in rows:
+                if type(offset) is not int:
+                    odd.append(offset)
+                    continue
+                if offset != following and following is not None:
+                    is_consecutive = False
+                following = offset + 1
+            if rows:
+                found.append(Batch(POLL, str(key), rows, is_consecutive))
     except (AttributeError, TypeError, ValueError) as e:
         raise MalformedHistoryError(
             f"op {op.index}: a poll must return a map from keys to [[offset, value], ...], got {got!r}"
         ) from e
     if odd:
         raise MalformedHistoryError(f"op {op.index}: an offset must be an integer, got {odd[0]!r}")
-    return [Batch(POLL, str(key), rows) for key, rows in got.items() if rows]
+    return found
 
 
 def uncommitted_polls(op: Op) -> list[Batch]:
@@ -154,12 +167,13 @@ class Log(msgspec.Struct, eq=False):
     last_initial: tuple[int, Message, Witness] | None = None
     """with ``prefilled``: the polled message that nobody sent with the highest offset"""
 
-    def add(self, send: Send) -> None:
-        """Record a send that has begun."""
+    def add(self, send: Send) -> Hashable:
+        """Record a send that has begun, and return its value's ``identity``."""
         name = identity(send.value)
         if name in self.sends and self.sends[name].type != "fail":
             self.repeats[name] = self.repeats.get(name, 0) + 1
         self.sends[name] = send
+        return name
 
     def only_send(self, name: Hashable) -> Send | None:
         """Return the send from which a message must have come, or None if there is not exactly one."""
