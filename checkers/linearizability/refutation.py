@@ -243,10 +243,14 @@ class _Bounds:
         if not fact.values:
             return f"{_named(fact.name)} cannot have had another value."
         values = " or ".join(brief(thaw(value)) for value in fact.values)
-        if any(value in cell.written for value in (*fact.values, SOME_VALUE)):
+        if cell.written.get(SOME_VALUE, BEFORE) != BEFORE or any(
+            value in cell.written for value in fact.values
+        ):
             why = "it had changed before this operation began, and nothing could have changed it back"
+        elif SOME_VALUE in cell.written:
+            why = "no operation so far could have written that, and the initial value was gone or different"
         else:
-            why = "no operation so far could have made it so"
+            why = "no operation so far could have written that"
         return f"{_named(fact.name)} cannot have been {values}: {why}."
 
 
