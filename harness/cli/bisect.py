@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
@@ -19,6 +19,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import VERDICT_CODES, UsageError
 from harness.executing.executor import Executor
 from harness.failures.known import Known
+from harness.failures.record import Record
 from harness.failures.repeating import Trials, reproducing
 from harness.planning.versions import label, repository_of
 from harness.storage.bisection import Bisection, Counts
@@ -70,12 +71,12 @@ def bisect(
                 search, CommitRuns(Trials(known, record, executor, directory, until), spec), subjects, until
             )
         except KeyboardInterrupt:
-            _conclude(search.result(subjects), record.id, where)
+            _conclude(search, subjects, record, where)
             raise
         finally:
             with suppress(OSError):  # It stays if real runs have files in it.
                 directory.rmdir()
-    code = _conclude(search.result(subjects), record.id, where)
+    code = _conclude(search, subjects, record, where)
     if directory.is_dir():
         say(f"runs: {short_path(directory)}")
     return code
@@ -105,15 +106,26 @@ def _search(search: Search, runs: CommitRuns, subjects: Mapping[str, str], until
             )
 
 
-def _conclude(result: Bisection, failure: str, store: Store) -> int:
-    known = Known.load(store)  # A hunt may have updated the record meanwhile.
-    record = known.named(failure)
-    record.bisection = result
-    known.save(record)
+def _conclude(search: Search, subjects: Mapping[str, str], record: Record, store: Store) -> int:
+    result = search.result(subjects)
+    _save(store, record, result, search.counts.values())
     is_found = result.outcome == "found"
     say(wording.headline(result), "bold" if is_found else "bold yellow")
     for line in wording.evidence(result):
         say(line)
-    if advice := wording.advice(result, failure):
+    if advice := wording.advice(result, record.id):
         say(advice)
     return 0 if is_found else VERDICT_CODES["unknown"]
+
+
+def _save(store: Store, searched: Record, result: Bisection, counts: Iterable[Counts]) -> None:
+    """Save the result, and the rate at the commits that have the failure, which tells ``known verify`` when to stop."""
+    known = Known.load(store)  # A hunt may have changed the record meanwhile.
+    record = known.records.get(searched.id, searched)
+    record.bisection = result
+    if (reproducer := record.reproducer) and reproducer == searched.reproducer:
+        for at_commit in counts:
+            if at_commit.failed:
+                reproducer.failed += at_commit.failed
+                reproducer.runs += at_commit.runs - at_commit.unknown
+    known.save(record)

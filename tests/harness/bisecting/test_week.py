@@ -27,8 +27,8 @@ system = "splitbrain/client.py"
 checks = "splitbrain/checks.py"
 build = "npm ci --prefer-offline --no-audit"
 recovery-s = 1
-time-limit = 5
-rate = 100
+time-limit = 4
+rate = 8
 
 [option]
 eventually_s = 8
@@ -49,7 +49,7 @@ def live_through_a_week(call, hunt, slip, old_bug, new_bug):
     succeeds("hunt", *hunt, code=1)
     [old] = failures(call, "open")
     assert old_bug in old["title"]
-    succeeds("known", "accept", old["id"], "--because", "PAY-17")
+    succeeds("known", "accept", old["id"], "--because=PAY-17", "--minutes=2")
     monday = commit("Accept a failure")
     assert old["id"] in succeeds("hunt", *hunt).out
 
@@ -101,9 +101,16 @@ def test_a_week_with_a_protocol(call, monkeypatch):
 @pytest.mark.needs("node", "redis")
 @pytest.mark.skipif(not PAYOUTS.is_dir(), reason="the service is not beside the repository")
 def test_a_week_with_a_payout_service(call):
-    """The bank is no stand-in here, because the new bug needs a transfer that fails."""
+    """The bank is killed too, because the new bug needs a transfer that fails. It is slowed down, so that most kills
+    come between a payment and its record.
+    """
     omitted = shutil.ignore_patterns("*.patch", "splitbrain-accepted.txt")
     shutil.copytree(PAYOUTS, Path.cwd(), ignore=omitted, copy_function=shutil.copyfile, dirs_exist_ok=True)
+    edit(
+        "test/bank.js",
+        "  response.end(",
+        "  if (request.method === 'POST') setTimeout(() => response.end(), 300);\n  else response.end(",
+    )
     Path("splitbrain.toml").write_text(SETTINGS)
     Path(".gitignore").write_text("node_modules\n__pycache__\n")
     subprocess.run(["npm", "install", "--package-lock-only", "--no-audit"], check=True)
@@ -111,7 +118,7 @@ def test_a_week_with_a_payout_service(call):
     commit("Begin")
     live_through_a_week(
         call,
-        ("--seed=1", "--runs=3", "--nemesis=kill:worker,kill:bank", "--no-shrink"),
+        ("--seed=1", "--runs=2", "--nemesis=kill:worker,kill:bank", "--no-shrink"),
         lambda: run_git("apply", str(PAYOUTS / "slipped-bug.patch")),
         old_bug="never_twice",
         new_bug="all_paid",
