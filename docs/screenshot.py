@@ -21,12 +21,12 @@ from pathlib import Path
 
 DOCS = Path(__file__).resolve().parent
 PULL_REQUEST = "primary-backup-bug-duplicate-ack"
-GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,644"
+GATE_SIZE, FAILURE_SIZE = "1100,610", "1280,800"
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 2"
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
-STEPS_SIZE = "1440,960"
-ONLY_STEPS = "<style>main > :not(#steps) { position: fixed; width: 90%; visibility: hidden }</style>"
-RUN_SIZE, CAMPAIGN_SIZE = "1280,994", "1100,568"
+STEPS_SIZE = "1440,860"
+ONLY_STEPS = "#tab=steps&split=0"
+RUN_SIZE, CAMPAIGN_SIZE = "1280,860", "1100,568"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (
@@ -52,11 +52,11 @@ def run(command: list[str], directory: str, code: int = 0) -> None:
         )
 
 
-def photograph(browser: str, report: Path, picture: str, size: str, directory: str) -> None:
-    """Save the top of a report, as a window of ``size`` shows it."""
+def photograph(browser: str, report: Path, picture: str, size: str, directory: str, view: str = "") -> None:
+    """Save the top of a report, as a window of ``size`` shows it. ``view`` is the fragment of its address."""
     sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
     files = [f"--user-data-dir={directory}/profile", f"--screenshot={DOCS / picture}"]
-    run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri()], directory)
+    run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri() + view], directory)
 
 
 def fail_and_shrink(flags: str, directory: str) -> None:
@@ -71,8 +71,7 @@ def readme_pictures(browser: str, directory: str) -> None:
     fail_and_shrink(RUN, directory)
     photograph(browser, report, "report.png", RUN_SIZE, directory)
     fail_and_shrink(STEPS_RUN, directory)
-    report.write_text(report.read_text("utf-8") + ONLY_STEPS, "utf-8")
-    photograph(browser, report, "steps.png", STEPS_SIZE, directory)
+    photograph(browser, report, "steps.png", STEPS_SIZE, directory, ONLY_STEPS)
     run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
     photograph(browser, report, "protocols.png", CAMPAIGN_SIZE, directory)
 
@@ -101,7 +100,7 @@ def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
     runs = [one["run"] for section in sections for one in section["answer"]["findings"] if one.get("run")]
     if not runs:
         sys.exit(f"{gate}: this gate has no failing run")
-    for source, picture, size, style in (
+    for source, picture, size, view in (
         (gate, "gate.png", GATE_SIZE, ""),
         (Path(runs[0]), "gate-run.png", FAILURE_SIZE, ""),
         (Path(runs[0]), "gate-steps.png", STEPS_SIZE, ONLY_STEPS),
@@ -109,8 +108,8 @@ def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
         # The pictures show the default store, and no path of this machine.
         text = (source / "report.html").read_text("utf-8").replace(str(store), "store")
         text = re.sub(r" --store store[\w/]*", "", text)
-        page.write_text(text + style, "utf-8")
-        photograph(browser, page, picture, size, directory)
+        page.write_text(text, "utf-8")
+        photograph(browser, page, picture, size, directory, view)
 
 
 def main() -> None:

@@ -166,6 +166,7 @@ class Accountability(HonestChecker):
             "forks": len(forks),
             "told_to_lie": sorted(told_to_lie),
             "guilty": msgspec.to_builtins([_evidence(chain, proof) for _, proof in sorted(guilty.items())]),
+            "heights_with_violations": len(heights),
             "conversations": [
                 self._conversation(height, proofs[height]) for height in heights[:CONVERSATIONS_MAX]
             ],

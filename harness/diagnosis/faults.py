@@ -54,7 +54,7 @@ class Fault(msgspec.Struct):
     - ``start``, ``stop``: times in ns; None if the fault never began or never ended, respectively.
     - ``phrase``: a description of the fault.
     - ``bite``: equals "bit" if the fault had an observable effect. ``seen`` describes the effect.
-    - ``after``: a description of the throughput during the fault and of the time to recover.
+    - ``after``: a description of the time to recover.
     - ``indexes``: the positions of the fault's entries in the history.
     """
 
@@ -260,7 +260,7 @@ def _fault(
         if fault.start
         else _planned_phrase(fault.family, _planned(fault, case)),
         seen=seen,
-        after=_describe_availability(measured, _pause_after(fault, case)),
+        after=_describe_recovery(measured, _pause_after(fault, case)),
         indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
         disk_healed=_disk_healed(fault),
         takes=fault.takes,
@@ -432,21 +432,14 @@ def _availability_by_fault(results: Sequence[Result]) -> dict[int, dict[str, Any
     return {row["fault"]: row for row in rows if isinstance(row, dict) and isinstance(row.get("fault"), int)}
 
 
-def _describe_availability(row: dict[str, Any], pause_ns: int) -> str:
-    parts = []
-    before, during = row.get("rate_before_milli"), row.get("rate_during_milli")
-    if isinstance(before, int) and isinstance(during, int):
-        parts.append(f"{before // 1000:,} responses/s before, {during // 1000:,} during")
-    if row.get("first_ok_ms") is not None and pause_ns >= PAUSE_MIN_NS:
-        parts.append(f"clients sent no new request for {prose.duration(pause_ns)} after the fault healed")
-    elif "first_ok_ms" in row:
-        first = row["first_ok_ms"]
-        parts.append(
-            "no successful response afterwards"
-            if first is None
-            else f"first successful response {prose.duration(int(first * 1_000_000))} after the fault healed"
-        )
-    return "; ".join(parts)
+def _describe_recovery(row: dict[str, Any], pause_ns: int) -> str:
+    if "first_ok_ms" not in row:
+        return ""
+    if (first := row["first_ok_ms"]) is None:
+        return "no successful response afterwards"
+    if pause_ns >= PAUSE_MIN_NS:
+        return f"clients sent no new request for {prose.duration(pause_ns)} after the fault healed"
+    return f"first successful response {prose.duration(int(first * 1_000_000))} after the fault healed"
 
 
 def _planned_phrase(family: str, planned: dict[str, Any]) -> Phrase:

@@ -5,6 +5,7 @@ A witness is an operation, fault or trace event that a checker cites as proof of
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -151,8 +152,17 @@ class Incident(msgspec.Struct):
     @property
     def quote(self) -> str:
         """Return the checker's own words as a sentence, or "" if it gave none."""
-        text = prose.quote(self.anomaly)
+        text = self.without_asked_nodes(prose.quote(self.anomaly))
         return text and prose.sentence(text, self.nodes)
+
+    def without_asked_nodes(self, text: str) -> str:
+        """Remove "at n1" and "on n1" from a checker's text if other nodes responded, which checkers do not know."""
+        completions = [one.complete for one in self.operations if one.complete]
+        asked = {one.node for one in completions if one.node and one.responders not in (None, (one.node,))}
+        if not asked or self.events or self.is_outage:
+            return text
+        names = "|".join(map(re.escape, sorted(asked)))
+        return re.sub(rf" (?:at|on) (?:{names})(?![\w-]|(?:,| and) \w+\d\b)", "", text)
 
     @property
     def when(self) -> str:

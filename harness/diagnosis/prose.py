@@ -53,11 +53,17 @@ def compact(value: Any) -> str:
 
 def shorten(text: str, limit: int) -> str:
     """Truncate ``text`` to ``limit`` characters. If it was longer, append an ellipsis and its original length."""
-    return text if len(text) <= limit else f"{text[:limit]}\u2026 ({len(text)} characters)"
+    return text if len(text) <= limit else f"{_start_of(text, limit)}\u2026 ({len(text)} characters)"
 
 
 def cut(text: str, limit: int) -> str:
-    return text if len(text) <= limit else f"{text[: limit - 1]}\u2026"
+    return text if len(text) <= limit else f"{_start_of(text, limit - 1)}\u2026"
+
+
+def _start_of(text: str, length: int) -> str:
+    """Return up to ``length`` characters of a longer text. A number is not cut, because it would read as another."""
+    start = text[:length]
+    return (start.rstrip("0123456789") or start) if text[length].isdigit() else start
 
 
 def deed(op: Op) -> str:
@@ -198,7 +204,16 @@ def measure(name: str, v: Any) -> tuple[str, str]:
         return label.removesuffix(" milli"), f"{v / 1000:,.1f} per second"
     if isinstance(v, list) and len(v) == 2 and name.endswith("_ns"):
         return label.removesuffix(" ns"), span(*v)
+    if name.endswith("_ms") and (text := _milliseconds(v)):
+        return label.removesuffix(" ms"), text
     return label, figure(v)
+
+
+def _milliseconds(v: Any) -> str:
+    """Format a number of milliseconds, or a mapping to such numbers; "" for any other value."""
+    if isinstance(v, dict) and all(type(item) in (int, float) for item in v.values()):
+        return listing([f"{name} {_milliseconds(item)}" for name, item in v.items()], 12)
+    return duration(round(v * 1_000_000)) if type(v) in (int, float) else ""
 
 
 def figure(v: Any) -> str:

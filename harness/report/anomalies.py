@@ -8,13 +8,15 @@ from pathlib import Path
 
 import msgspec
 
+from checkers.declarations import Evidence
 from checkers.facts import Part
 from checkers.registry import BUILT_IN
 from checkers.result import Anomaly
 from harness.diagnosis import prose
 from harness.diagnosis.event_descriptions import with_plain_ids
 from harness.diagnosis.incidents import Incident, count_of_type
-from harness.report.cycle import Transaction, cycle_of, transactions
+from harness.report.cycle import PARTS_MAX, Transaction, cycle_of, transactions
+from harness.report.differences import Differences, differences
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 from harness.report.statements import involved_transactions
 
@@ -39,6 +41,9 @@ class Card(msgspec.Struct):
     rows_left_out: int
     data: list[tuple[str, str]]
     cycle: list[Part]
+    undrawn_cycle: int
+    """the length of a cycle that is too long to draw, or else 0"""
+    differences: Differences | None
     traceback: list[str]
     transactions: list[Transaction]
     """the SQL statements of the transactions involved, if the history has them"""
@@ -52,10 +57,11 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
     rows, left_out = _truncate_middle(_rows(incident))
     cycle = cycle_of(incident.facts.cycle)
     times = _with_short_times("\n".join(part.when.replace("\n", " ") for part in cycle)).split("\n")
+    is_divergence = incident.declaration.evidence is Evidence.DIVERGENCE
     frames = incident.facts.traceback
     shown = [name for name, value in (("traceback", frames), ("cycle", cycle)) if value]
     shown += ["kind"] if incident.kind in incident.declaration.kinds else []  # as the card's meaning
-    lines = _with_short_times(anomaly.explanation).splitlines()
+    lines = _with_short_times(incident.without_asked_nodes(anomaly.explanation)).splitlines()
     if incident.events and not incident.is_exception:
         lines = list(map(with_plain_ids, lines))
     return Card(
@@ -65,6 +71,8 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
         rows_left_out=left_out,
         data=_details(anomaly, exclude=shown),
         cycle=[msgspec.structs.replace(part, when=when) for part, when in zip(cycle, times, strict=False)],
+        undrawn_cycle=len(incident.facts.cycle) if len(incident.facts.cycle) > PARTS_MAX else 0,
+        differences=differences(incident.operations) if is_divergence else None,
         traceback=frames,
         transactions=transactions(incident.facts.cycle, history_file)
         or involved_transactions(incident.operations, history_file),

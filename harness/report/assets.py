@@ -20,7 +20,11 @@ BYTES_MAX = 5_000_000
 
 @cache
 def _text(name: str) -> str:
-    return (Path(__file__).parent / "static" / name).read_text("utf-8")
+    """Return a script or a style sheet without its indentation and its lines of comment."""
+    lines = map(
+        str.lstrip, (Path(__file__).parent / "static" / name).read_text("utf-8").splitlines(keepends=True)
+    )
+    return "".join(line for line in lines if not line.startswith("// "))
 
 
 def render(template: str, scripts: tuple[str, ...], sheets: tuple[str, ...] = (), /, **values: Any) -> str:

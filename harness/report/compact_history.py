@@ -12,7 +12,7 @@ Each column has one unsigned LEB128 varint per history entry:
 
 | column | varint |
 |---|---|
-| index, time | zigzag-encoded delta from the previous entry (time in ns) |
+| index, time | zigzag-encoded delta from the previous entry (time in the header's ``unit`` of ns) |
 | process, f, key, node, error | index into the column's lookup table |
 | type | index into ``TYPES`` |
 | value | 0: none; 1: same as the invocation; 2: the next unused text; 3 + n: text number n |
@@ -35,6 +35,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.operations import Chosen, Operations
 
 VALUE_CHARS_OF_WITNESSES = 2000
+EXACT_TIMES_MAX = 20_000
 OPERATIONS_MAX = 300_000
 """The maximum number of operations embedded in a page. Longer histories are sampled."""
 
@@ -70,9 +71,10 @@ def pack(
     key_of, keys = _codes(history, history.key, lines)
     error_of, errors = _codes(history, history.error, lines)
     value, texts = _values(chosen, limit, witnesses)
+    unit = _time_unit(history.time[lines])
     columns = {
         "index": _deltas(history.index[lines]),
-        "time": _deltas(history.time[lines]),
+        "time": _deltas(history.time[lines] // unit),
         "process": process_of,
         "type": history.type[lines].astype(np.int64),
         "f": history.f[lines].astype(np.int64),
@@ -86,6 +88,7 @@ def pack(
         {
             **extra,
             "count": len(lines),
+            "unit": unit,
             "columns": [[name, len(column)] for name, column in packed.items()],
             "processes": processes,
             "rows": [rows.get(name, 0) for name in processes],
@@ -98,6 +101,12 @@ def pack(
         }
     )
     return zlib.compress(len(header).to_bytes(4, "little") + header + b"".join(packed.values()), 6)
+
+
+def _time_unit(times: Int64) -> int:
+    """Return 1,000 for a long history whose ops are far apart. The page shows no ns, and they do not compress."""
+    is_coarse = len(times) > EXACT_TIMES_MAX and np.ptp(times) > 10_000 * len(times)
+    return 1_000 if is_coarse else 1
 
 
 def _nodes(chosen: Chosen) -> tuple[Int64, list[tuple[str, ...]]]:

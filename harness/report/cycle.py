@@ -9,7 +9,7 @@ import msgspec
 from checkers.facts import Part
 from harness.storage import run_reader
 
-PARTS_MAX = 12
+PARTS_MAX = 60
 """The maximum number of transactions in a drawn cycle. Longer cycles are only described in text."""
 
 

@@ -37,6 +37,8 @@ class Row(msgspec.Struct):
     kind: str
     link: str
     impossible: bool = False
+    elements: int = 0
+    """the length of the list that an operation returned"""
 
 
 def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
@@ -61,6 +63,7 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
         kind=kind or "info",
         link=f"#op={invoke.index}",
         impossible=not impossible.isdisjoint(history_indexes(operation)),
+        elements=len(complete.value) if complete and isinstance(complete.value, list) else 0,
     )
 
 

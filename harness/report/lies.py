@@ -76,6 +76,8 @@ class Lies(msgspec.Struct):
     guilty: list[Guilty]
     why: dict[str, str]
     talks: list[HeightTable]
+    heights: int | None
+    """at how many heights a rule was violated; None if an earlier release checked the run"""
 
 
 def lies(results: Sequence[Result]) -> Lies | None:
@@ -84,7 +86,8 @@ def lies(results: Sequence[Result]) -> Lies | None:
         if result.checker == "accountability" and result.coverage.get("guilty"):
             guilty = msgspec.convert(result.coverage["guilty"], list[Guilty])
             found = msgspec.convert(result.coverage.get("conversations", []), list[_Conversation])
-            return Lies(guilty, _EXPLANATIONS, [_height_table(one) for one in found])
+            heights = result.coverage.get("heights_with_violations")
+            return Lies(guilty, _EXPLANATIONS, [_height_table(one) for one in found], heights)
     return None
 
 

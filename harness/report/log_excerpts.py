@@ -17,8 +17,6 @@ from harness.storage.redaction import Redactor
 from splitbrain_io.printable import printable
 
 LEADING_MAX, AROUND_MAX, TEXT_MAX, FRAMES_MAX = 5, 20, 320, 60
-PASSING_BYTES = 1 << 19
-"""how much is read of the logs of a run without anomalies"""
 REACH_NS, MARGIN_NS = 10 * prose.SECOND, prose.SECOND // 4
 """how far from the damage an excerpt goes back for a fault, and what it adds on both sides"""
 WARNING_LEVEL = re.compile(rb'\b(?:WARN|W \|)|(?:level|"s")\W+(?:warn|W\b)|^W\d{4} |\d # ')
@@ -55,10 +53,8 @@ class Excerpts(msgspec.Struct):
 
 
 def read_lines(folder: Path, found: Findings) -> list[LogLine]:
-    """Return a run's log lines. Of long logs, these are the ones around the damage, or a few last ones."""
-    if found.incidents:
-        return list(logs.lines(folder, found.incidents[0].damaged))
-    return list(logs.lines(folder, limit=PASSING_BYTES))
+    """Return the log lines of a run with anomalies. Of long logs, these are the ones around the damage."""
+    return list(logs.lines(folder, found.incidents[0].damaged)) if found.incidents else []
 
 
 def shown_text(text: bytes, redactor: Redactor) -> str:

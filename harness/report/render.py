@@ -23,21 +23,22 @@ _DATA_BUDGET = 3_600_000
 _SCRIPTS = (
     "decode.js",
     "words.js",
+    "elements.js",
     "viewport.js",
     "drawing.js",
     "tracks.js",
     "charts.js",
+    "track_layout.js",
     "timeline.js",
+    "tabs.js",
     "details.js",
+    "row_window.js",
+    "operation_search.js",
     "operations_table.js",
-    "step_model.js",
-    "step_diagram.js",
-    "step_states.js",
-    "step_panel.js",
-    "step_controls.js",
+    "log_table.js",
     "address.js",
-    "controls.js",
 )
+_STEP_SCRIPTS = ("step_model.js", "step_diagram.js", "step_states.js", "step_panel.js", "step_controls.js")
 
 
 class About(msgspec.Struct, kw_only=True):
@@ -60,8 +61,8 @@ class About(msgspec.Struct, kw_only=True):
     """for a run of a gate: the change that the gate tested, and the URL of its report"""
     replay_command: str = ""
     """the command that replays the run, if it is simulated"""
-    smallest_page: str = ""
-    """the URL of the report of the shrunk run"""
+    smallest_directory: str = ""
+    """the relative URL of the shrunk run's directory"""
     smallest_command: str = ""
     """the command that replays the shrunk run"""
     smallest_rows: Mapping[str, int] = {}
@@ -88,20 +89,27 @@ def draw(case: Case, about: About) -> str:
     summarized = smallest or (case, found)
     runs = [("minimized", *smallest, about.smallest_rows)] if smallest else []
     runs.append(("original", case, found, about.rows))
-    views = [view(*run, _DATA_BUDGET // len(runs), about.checker_options, about.redactor) for run in runs]
+    summary = headline(*summarized)
+    times = [event.time for event in summary.events] if summary else []
+    budget = _DATA_BUDGET // len(runs)
+    views = [
+        view(*run, budget, about.checker_options, about.redactor, times if run is runs[0] else ())
+        for run in runs
+    ]
     commands = {"minimized": about.smallest_command, "original": about.replay_command}
     diagrams = [diagram(name, one, its, commands[name]) for name, one, its, _ in runs]
     lacks = run_limitations.of_faults(case, found.faults) if case.verdict == "valid" else []
+    has_steps = any(one.data for one in diagrams)
     return assets.render(
         "report.html.j2",
-        _SCRIPTS,
-        ("timeline.css", "steps.css"),
+        (*_SCRIPTS, *(_STEP_SCRIPTS if has_steps else ()), "controls.js"),
+        ("viewer.css", "panels.css", *(("steps.css",) if has_steps else ())),
         case=case,
         about=about,
         views=views,
         diagrams=diagrams,
         prose=prose,
-        headline=headline(*summarized),
+        headline=summary,
         listed=references.listed,
         stand_ins=_stand_ins(*summarized),
         smallest=case.smallest if smallest else None,

@@ -65,7 +65,7 @@ def run_report(folder_: Path) -> Path:
         tested=tested(run, redactor),
         redactor=redactor,
         replay_command=_replay_command(run, run.folder) if run.traits.is_simulated else "",
-        smallest_page=f"{shrunk.FOLDER}/report.html",
+        smallest_directory=shrunk.FOLDER,
         smallest_command=_replay_command(run, run.folder / shrunk.FOLDER),
     )
     return assets.write(folder_ / "report.html", render.draw(case, about))
@@ -111,12 +111,12 @@ def _gate(directory: Path) -> tuple[str, str] | None:
 
 
 def _location(directory: Path) -> str:
-    """Return the run's path within the store and its start time, which is parsed from a directory's name."""
+    """Return the run's name within the store and its start time, which is parsed from a directory's name."""
     parts = directory.resolve().parts
     for number, part in enumerate(parts):
         if stamp := _STAMP.match(part):
             year, month, day, hour, minute = stamp.groups()
-            in_store = "/".join(parts[number - 1 :])
+            in_store = "/".join((parts[number - 1], *parts[number + 1 :]))
             # Show a campaign's run by its number. Its name lists the planned faults, not those that mattered.
             path = re.sub(r"/runs/0*(\d+)-[^/]+", r"/run \1", in_store)
             return f"{path}, {year}-{month}-{day} {hour}:{minute} UTC"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -14,15 +14,17 @@ from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
-from harness.diagnosis.operations import Operation, responding_node, steps_on
+from harness.diagnosis.operations import Operation, responding_nodes, steps_on
 from harness.diagnosis.roles import Span
 from harness.report.cycle import cycle_of
+from harness.report.entry import Entries
+from harness.report.fault_impact import Impact
 from harness.report.key_orders import KeyOrder
-from harness.report.node_entries import Entries
 from nemeses.family import HONESTY, MESSAGES
 
 MS = 1_000_000
 LABELS_MAX, MARKS_MAX, WRITES_MAX, LABEL_CHARS = 10, 8, 2_000, 110
+PARAMETER_CHARS = 400
 LABELLED_WRITES, OUTAGE_LABELS = 3, 2
 """so many of the affected writes, and of the requests that failed in an outage, get a label"""
 
@@ -37,7 +39,9 @@ class FaultBar(msgspec.Struct):
     what: str
     outcome: str
     observed: str
-    availability: str
+    recovery: str
+    parameters: str
+    impact: Impact | None
     nodes: list[str]
     is_idle: bool
     is_byzantine: bool
@@ -110,13 +114,22 @@ class Tracks(msgspec.Struct):
         return writes | {index for order in self.orders for index, _ in order.steps}
 
 
-def tracks(case: Case, found: Findings, orders: list[KeyOrder], records: Entries) -> Tracks:
+def tracks(
+    case: Case,
+    found: Findings,
+    orders: list[KeyOrder],
+    records: Entries,
+    impact: Callable[[int | None, int | None], Impact | None],
+) -> Tracks:
+    """``impact`` measures a fault by its start and its end."""
     lanes: dict[str, list[Span]] = {node: [] for node in case.nodes}
     return Tracks(
         begin=case.begin,
         end=found.roles.end,
         has=Features(case.is_timed, bool(case.nodes), case.has_keys),
-        faults=[_bar(fault, one) for fault in found.faults for one in _strikes(fault)],
+        faults=[
+            _bar(fault, one, impact(one.start, one.stop)) for fault in found.faults for one in _strikes(fault)
+        ],
         epoch=case.roles.epoch,
         looks=found.labels,
         roles=list((lanes | found.roles.lanes).items()),
@@ -137,7 +150,8 @@ def _strikes(fault: Fault) -> list[Fault]:
     return [one for one in fault.strikes or without_scripts([fault]) if one.start is not None]
 
 
-def _bar(fault: Fault, strike: Fault) -> FaultBar:
+def _bar(fault: Fault, strike: Fault, impact: Impact | None) -> FaultBar:
+    parameters = ", ".join(f"{name}={prose.compact(value)}" for name, value in fault.detail.items())
     return FaultBar(
         number=fault.number,
         family="faults" if fault.is_script else fault.family,
@@ -146,7 +160,9 @@ def _bar(fault: Fault, strike: Fault) -> FaultBar:
         what=strike.what,
         outcome=fault.outcome,
         observed=fault.seen,
-        availability=fault.after,
+        recovery=fault.after,
+        parameters=prose.shorten(parameters, PARAMETER_CHARS),
+        impact=impact,
         nodes=_cut_off(strike) or strike.targets,
         is_idle=fault.bite in ("did not bite", "unfired"),
         is_byzantine=HONESTY in fault.takes,
@@ -169,7 +185,7 @@ def _evidence(incident: Incident, end: int) -> Evidence:
     writes = [] if is_assertion(incident.anomaly) else damage.writes
     wrong = incident.wrong if damage.read is None else damage.read.invoke.index
     labelled = _labelled(incident, wrong)
-    told = {responding_node(one) for one in labelled if _lacking(one, damage)}
+    told = {node for one in labelled if _lacking(one, damage) for node in responding_nodes(one)}
     cycle = cycle_of(incident.facts.cycle)
     names = {part.ops[0]: f"{part.txn}: " for part in cycle if part.ops}
     return Evidence(
@@ -206,7 +222,8 @@ def _labelled(incident: Incident, wrong_index: int | None) -> list[Operation]:
     wrong = [one for one in cited if one.invoke.index == wrong_index]
     ends = [cited[at] for at in sorted(range(len(cited)), key=lambda at: min(at, len(cited) - 1 - at))]
     distinct = {one.invoke.index: one for one in (*wrong, *incident.damage.writes[:LABELLED_WRITES], *ends)}
-    return list(distinct.values())[: OUTAGE_LABELS if incident.is_outage else LABELS_MAX]
+    most = max(LABELS_MAX, len(cycle_of(incident.facts.cycle)))
+    return list(distinct.values())[: OUTAGE_LABELS if incident.is_outage else most]
 
 
 def _label(operation: Operation, incident: Incident) -> str:

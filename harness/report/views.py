@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from functools import cache
+from operator import attrgetter, itemgetter
 from typing import Any
 
 import msgspec
@@ -15,16 +17,18 @@ from harness.diagnosis.faults import Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import blamed, witnesses
 from harness.report import anomalies, compact_history, usage
+from harness.report.entry import Entries
+from harness.report.fault_impact import Impact, Traffic
 from harness.report.key_orders import key_orders
 from harness.report.lies import Lies, lies
+from harness.report.log_entries import FAILURE_WEIGHT, log_entries
 from harness.report.log_excerpts import Excerpts, excerpts, read_lines
-from harness.report.node_entries import entries
+from harness.report.node_entries import node_entries
 from harness.report.tracks import tracks
 from harness.storage import run_reader
+from harness.storage.logs import log_files
 from harness.storage.redaction import Redactor
 from nemeses.family import HONESTY
-
-"""clearer names for the statistics whose stored names would mislead"""
 
 
 class CheckerRow(msgspec.Struct):
@@ -44,12 +48,16 @@ class View(msgspec.Struct):
     name: str
     case: Case
     data: str
-    notes: list[str]
+    omissions: list[str]
+    """what the page lacks of the operations"""
+    anomalies_omitted: str
     kinds: list[tuple[list[anomalies.Card], int]]
-    faults: list[Fault]
+    faults: list[tuple[Fault, Impact | None]]
     scripts: list[Fault]
     lies: Lies | None
     logs: Excerpts | None
+    log_files: dict[str, str]
+    """the path of each node's log within the run's directory"""
     checkers: list[CheckerRow]
     usage: list[usage.Row]
 
@@ -59,8 +67,14 @@ class View(msgspec.Struct):
         return sum(1 + others for _, others in self.kinds)
 
     @property
+    def longest_outage(self) -> tuple[Fault, int] | None:
+        """Return the fault with the longest outage, and the length of that."""
+        outages = [(fault, impact.outage_ns) for fault, impact in self.faults if impact and impact.outage_ns]
+        return max(outages, key=itemgetter(1), default=None)
+
+    @property
     def liars(self) -> set[str]:
-        return {node for fault in self.faults if HONESTY in fault.takes for node in fault.targets}
+        return {node for fault, _ in self.faults if HONESTY in fault.takes for node in fault.targets}
 
 
 def view(
@@ -71,26 +85,50 @@ def view(
     budget: int,
     checker_options: Mapping[str, Any],
     redactor: Redactor | None,
+    summarized: Sequence[int],
 ) -> View:
-    """Return the view of a run, whose payload has at most ``budget`` characters. Logs need a ``redactor``."""
+    """Return the view of a run, whose payload has at most ``budget`` characters. Logs need a ``redactor``.
+
+    ``summarized`` has the times of the summary's events, if it describes this run.
+    """
     incidents = found.incidents
     folder = case.trace.parent if case.trace and redactor else None
-    lines = read_lines(folder, found) if folder else []
-    moments = [time for worst in incidents[:1] for time in (worst.damaged, worst.seen)]
+    moments = [*summarized, *(time for worst in incidents[:1] for time in (worst.damaged, worst.seen))]
+    records = node_entries(case, found, moments)
+    notable = None
+    if folder and redactor:
+        lines = read_lines(folder, found)
+        notable = (
+            excerpts(folder, found, lines, redactor) if case.verdict == "invalid" and incidents else None
+        )
+        edges = [time for fault in found.faults for time in (fault.start, fault.stop) if time is not None]
+        weights = dict.fromkeys([*edges, case.end], 1) | dict.fromkeys(moments, FAILURE_WEIGHT)
+        logged = log_entries(folder, lines, weights, notable, redactor, case.end)
+        records = Entries(records.entries + logged.entries, records.gaps + logged.gaps, logged.is_timed)
+    records.entries.sort(key=attrgetter("time"))
+    traffic = Traffic(case) if found.faults and case.is_timed and len(case.operations) else None
+
+    @cache
+    def impact(start: int | None, stop: int | None) -> Impact | None:
+        return None if traffic is None or start is None else traffic.impact(start, stop)
+
     orders = key_orders(case.history, incidents, checker_options)
-    drawn = tracks(case, found, orders, entries(case, moments, lines, redactor))
+    drawn = tracks(case, found, orders, records, impact)
     kept = witnesses(case.results)[0] | drawn.operations()
-    data, notes = compact_history.fit(case.operations, rows, msgspec.to_builtins(drawn), budget, kept)
+    data, omissions = compact_history.fit(case.operations, rows, msgspec.to_builtins(drawn), budget, kept)
     named = sum(len(result.anomalies) for result in blamed(case))
+    anomalies_omitted = ""
     if named > len(incidents):
         rest = ", and results.json lists all anomalies" if case.is_run else ""
-        notes.append(f"{named:,} anomalies were found; the first {len(incidents)} are shown here{rest}.")
-    has_failed = case.verdict == "invalid" and bool(incidents)
+        anomalies_omitted = (
+            f"{named:,} anomalies were found; the first {len(incidents)} are shown here{rest}."
+        )
     return View(
         name=name,
         case=case,
         data=data,
-        notes=notes,
+        omissions=omissions,
+        anomalies_omitted=anomalies_omitted,
         kinds=[
             (
                 [anomalies.card(one, case.history_file) for one in alike],
@@ -98,10 +136,13 @@ def view(
             )
             for alike in anomalies.kinds(incidents)
         ],
-        faults=without_scripts(found.faults),
+        faults=[(fault, impact(fault.start, fault.stop)) for fault in without_scripts(found.faults)],
         scripts=[fault for fault in found.faults if fault.is_script and fault.start is not None],
         lies=lies(case.results),
-        logs=excerpts(folder, found, lines, redactor) if folder and redactor and has_failed else None,
+        logs=notable,
+        log_files={node: str(path.relative_to(folder)) for node, path in log_files(folder).items()}
+        if folder
+        else {},
         checkers=list(map(_checker_row, case.results)),
         usage=usage.rows(run_reader.trace(case.trace, usage.KINDS, frozenset(), []) if case.trace else ()),
     )

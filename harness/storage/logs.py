@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from itertools import accumulate
 from operator import itemgetter
 from pathlib import Path
-from typing import NamedTuple
+from typing import BinaryIO, NamedTuple
 
 import msgspec
 
@@ -93,32 +93,64 @@ def _sizes(log: Path) -> list[tuple[int, int]]:
 
 def part_around(log: Path, time: int | None, limit: int) -> range:
     """Return the offsets of up to ``limit`` bytes of a log: those written around ``time``, or else the last ones."""
-    size = log.stat().st_size
-    reached = (length for at, length in _sizes(log) if time is not None and at >= time)
+    return _part_around(log.stat().st_size, _sizes(log), time, limit)
+
+
+def _part_around(size: int, sizes: Sequence[tuple[int, int]], time: int | None, limit: int) -> range:
+    reached = (length for at, length in sizes if time is not None and at >= time)
     start = max(0, min(next(reached, size) - limit // 2, size - limit))
     return range(start, min(start + limit, size))
 
 
-def lines(folder: Path, around: int | None = None, limit: int | None = None) -> Iterator[LogLine]:
+def lines(folder: Path, around: int | None = None) -> Iterator[LogLine]:
     """Yield the lines of each node's log that have any words. A stack trace counts as one line.
 
-    The logs share ``limit`` bytes, by default ``BYTES_MAX``. Of a longer one, the part ``around`` a time is read.
+    The logs share ``BYTES_MAX`` bytes. Of a longer one, the part ``around`` a time is read.
     """
+    return lines_around(folder, [around], BYTES_MAX)
+
+
+def lines_around(folder: Path, times: Sequence[int | None], limit: int) -> Iterator[LogLine]:
+    """Yield lines as ``lines`` does. If a log exceeds its share of ``limit`` bytes, the ``times`` share that."""
     files = log_files(folder)
     for node, path in files.items():
-        with suppress(OSError):
-            yield from _lines_of(node, path, part_around(path, around, (limit or BYTES_MAX) // len(files)))
+        with suppress(OSError), path.open("rb") as file:
+            size, sizes, share = path.stat().st_size, _sizes(path), limit // len(files)
+            each = share if size <= share else share // len(times)
+            skipped = 0
+            for part in _joined(_part_around(size, sizes, time, each) for time in times):
+                skipped += _count_newlines(file, part.start)
+                raw = file.read(len(part)).split(b"\n")
+                is_last_cut = part.stop < size
+                yield from _lines_of(node, raw[:-1] if is_last_cut else raw, part, skipped, sizes)
+                skipped += len(raw) - 1
 
 
-def _lines_of(node: str, path: Path, part: range) -> Iterator[LogLine]:
-    with path.open("rb") as file:
-        chunks = (file.read(min(CHUNK, part.start - at)) for at in range(0, part.start, CHUNK))
-        skipped = sum(chunk.count(b"\n") for chunk in chunks)
-        raw = file.read(len(part)).split(b"\n")
+def _joined(parts: Iterable[range]) -> list[range]:
+    joined: list[range] = []
+    for part in sorted(parts, key=lambda part: part.start):
+        start = joined.pop().start if joined and joined[-1].stop >= part.start else part.start
+        joined.append(range(start, part.stop))
+    return joined
+
+
+def _count_newlines(file: BinaryIO, until: int) -> int:
+    """Read up to the offset ``until``."""
+    return sum(file.read(min(CHUNK, until - at)).count(b"\n") for at in range(file.tell(), until, CHUNK))
+
+
+def count_lines(log: Path) -> int:
+    with log.open("rb") as file:
+        return _count_newlines(file, log.stat().st_size)
+
+
+def _lines_of(
+    node: str, raw: list[bytes], part: range, skipped: int, sizes: Sequence[tuple[int, int]]
+) -> Iterator[LogLine]:
+    """Yield the ``raw`` lines of a ``part`` of a log, before which it has ``skipped`` lines."""
     offsets = list(accumulate((len(line) + 1 for line in raw), initial=part.start))
     texts = [COLOUR.sub(b"", line[:LINE_BYTES]) for line in raw]
     traces = {trace.start: trace for trace in stack_traces(texts)}
-    sizes = _sizes(path)
     following = 1 if part.start else 0  # the first line of a part is incomplete
     for at, text in enumerate(texts):
         if at < following:
@@ -140,8 +172,13 @@ def errors_before(logged: Iterable[LogLine], time: int) -> set[str]:
 
 def is_read_whole(folder: Path) -> bool:
     """Return whether ``lines`` yields all that the nodes have logged."""
+    return fit_into(folder, BYTES_MAX) and not any(map(_was_cut, log_files(folder).values()))
+
+
+def fit_into(folder: Path, limit: int) -> bool:
+    """Return whether no log exceeds its share of ``limit`` bytes."""
     files = log_files(folder).values()
-    return all(path.stat().st_size <= BYTES_MAX // len(files) and not _was_cut(path) for path in files)
+    return all(path.stat().st_size <= limit // len(files) for path in files)
 
 
 def _was_cut(log: Path) -> bool:

@@ -131,6 +131,7 @@ NEEDS = {
         ("chromium|chromium-browser|google-chrome|google-chrome-stable|chrome",), ("chromium",), own_path=True
     ),
     "g++": Need(("g++",), own_path=True, includes=("cc",)),
+    "firefox": Need(("firefox-esr",), ("firefox-esr",), own_path=True),
     "git": Need(("git",), ("git",)),
     "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),

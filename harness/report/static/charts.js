@@ -1,78 +1,112 @@
 // The tracks that summarize operations: latency, throughput and the spreading of updates; and the overview.
-const LEVELS = 22;
+// A chart has a line of heading above its plot, and the values of its axis beside that. `describe` says what is at a time.
+const HEADING = 20;
 const PERCENTILES_MIN = 200;
+// A latency's level is its place on a logarithmic scale that begins at 1 µs.
+const [DECADE, LEVEL_COUNT] = [16, 256];
 
-function chartTracks(isNarrow) {
+function chartTracks() {
   if (!D.has.times || !O.n) return [];
-  const latency = { name: "latency", height: 2 * LEVELS + 8, draw: drawLatency };
-  const throughput = { name: isNarrow ? "rate" : "throughput", height: 30, draw: drawThroughput };
-  return [latency, throughput, ...(D.spreading.length ? [{ name: "spreading", height: 40, draw: drawSpreading }] : [])];
+  const latency = { name: "latency", isChart: true, height: 104, large: 240, draw: drawLatency, describe: describeLatency };
+  const throughput = { name: "throughput", isChart: true, height: 72, large: 180, draw: drawThroughput, describe: describeThroughput };
+  return [latency, throughput, ...(D.spreading.length ? [{ name: "spreading", isChart: true, height: 84, large: 200, draw: drawSpreading }] : [])];
 }
 
-const scaleLabel = (g, text, y) => write(g, text, g.left + 3, y, { font: SMALL, colour: ink.soft, backed: true });
+const plotOf = (track) => ({ top: track.y + HEADING + 4, bottom: track.y + track.height - 6, height: track.height - HEADING - 10 });
+const perSecond = (rate) => `${rate.toLocaleString("en", { maximumSignificantDigits: 3 })}/s`;
+const roundly = (ns) => took(ns).replace(/\.0+ /, " ");
+const levelOf = (ns) => Math.min(LEVEL_COUNT - 1, Math.log10(Math.max(ns, 1000) / 1000) * DECADE);
 
-// A logarithmic scale that holds `low` to `high` ns. `share` gives a duration's place on it, from 0 to 1.
-function durations(low, high) {
-  const first = Math.floor(Math.log10(Math.max(low, 1000)));
-  const last = Math.max(first + 1, Math.ceil(Math.log10(Math.max(high, 1000))));
-  return { first, last, share: (ns) => Math.max(0, Math.log10(Math.max(ns, 1)) - first) / (last - first) };
-}
-
-function drawDurations(g, track, { first, last }) {
-  const text = (power) => took(10 ** power).replace(/\.0+ /, " ");
-  scaleLabel(g, text(last), track.y + 8);
-  scaleLabel(g, text(first), track.y + track.height - 8);
-}
-
-// Each operation's height on the latency scale, which is the same for every range.
-function latencyLevels() {
-  if (O.latency) return O.latency;
-  let low = Infinity;
-  let high = 0;
-  for (let o = 0; o < O.n; o++) {
-    if (O.type[o] === OPEN) continue;
-    low = Math.min(low, O.stop[o] - O.start[o]);
-    high = Math.max(high, O.stop[o] - O.start[o]);
+// `parts` are pairs of a text and its colour.
+function drawHeading(g, track, parts) {
+  let x = g.left + 2;
+  for (const [text, colour] of parts) {
+    write(g, text, x, track.y + HEADING / 2, { font: SMALL, colour, backed: true });
+    x += widthOf(text, SMALL) + 12;
   }
-  const axis = durations(Math.min(low, high), high);
-  const levels = new Uint8Array(O.n);
-  for (let o = 0; o < O.n; o++) levels[o] = Math.min(LEVELS - 1, axis.share(O.stop[o] - O.start[o]) * LEVELS);
-  O.latency = { axis, levels };
-  return O.latency;
 }
 
-const bucketCount = (g, n) => Math.max(8, Math.min(Math.floor((g.right - g.left) / 6), Math.ceil(n / 10)));
+function drawGridLine(g, y, text) {
+  fill(g, ink.line, g.left, Math.round(y), g.right - g.left, 1, 0.7);
+  write(g, text, g.left - 5 - widthOf(text, SMALL), y, { font: SMALL, colour: ink.soft });
+}
 
-function drawLatency(g, track, seen) {
-  const { axis, levels } = latencyLevels();
-  const columns = Math.floor((g.right - g.left) / 2);
-  const buckets = bucketCount(g, seen.length);
-  const outcomes = new Uint8Array(columns * LEVELS);
-  const counts = new Uint32Array(buckets * LEVELS);
-  const length = span() + 1;
+// Draw an axis that holds the levels `low` to `high`. Returns the function that places a level on it.
+function drawDurationAxis(g, track, low, high) {
+  const first = Math.floor(low / DECADE);
+  const last = Math.max(first + 1, (high + 1) / DECADE);
+  const { bottom, height } = plotOf(track);
+  const y = (level) => bottom - (Math.max(0, level / DECADE - first) / (last - first)) * height;
+  for (let decade = first; decade <= last; decade++) drawGridLine(g, y(decade * DECADE), (decade > first ? "" : "≤ ") + roundly(1000 * 10 ** decade));
+  return y;
+}
+
+// Equal periods of a round length that cover the visible range.
+function bucketsFor(g, operationCount) {
+  const length = roundStep(span(), Math.max(20, Math.min((g.right - g.left) / 5, operationCount / 4)));
+  const from = Math.floor(V.from / length) * length;
+  return { from, length, count: Math.floor((V.to - from) / length) + 1 };
+}
+
+function bucketAt(buckets, time) {
+  const start = buckets.from + Math.floor((time - buckets.from) / buckets.length) * buckets.length;
+  return [start, start + buckets.length];
+}
+
+// The range of the latency axis leaves out failures that are faster than every success. They are drawn on its floor.
+function latencyRange(seen) {
+  if (!O.level) {
+    O.level = new Uint8Array(O.n);
+    for (let o = 0; o < O.n; o++) O.level[o] = levelOf(O.stop[o] - O.start[o]);
+  }
+  const lowest = [LEVEL_COUNT, LEVEL_COUNT, LEVEL_COUNT];
+  let high = 0;
   for (let i = 0; i < seen.length; i++) {
     const o = seen[i];
     if (O.type[o] === OPEN || O.start[o] < V.from) continue;
-    const share = (O.start[o] - V.from) / length;
-    outcomes[levels[o] * columns + Math.floor(share * columns)] |= 1 << O.type[o];
-    if (O.type[o] === OK) counts[Math.floor(share * buckets) * LEVELS + levels[o]]++;
+    if (O.level[o] < lowest[O.type[o]]) lowest[O.type[o]] = O.level[o];
+    if (O.level[o] > high) high = O.level[o];
   }
-  const y = (level) => track.y + track.height - 6 - 2 * level;
-  const extra = seen.length < 500 ? 1 : 0;
+  return [lowest[OK] < LEVEL_COUNT ? lowest[OK] : Math.min(...lowest), high];
+}
+
+function drawLatency(g, track, seen) {
+  const [low, high] = latencyRange(seen);
+  if (low > high) return drawHeading(g, track, [["no completed operation began in this range", ink.soft]]);
+  const y = drawDurationAxis(g, track, low, high);
+  const { top, height } = plotOf(track);
+  const columns = Math.floor((g.right - g.left) / 2);
+  const rows = Math.floor(height / 2) + 1;
+  const rowOf = Uint16Array.from({ length: LEVEL_COUNT }, (_, level) => Math.max(0, y(level + 0.5) - top) / 2);
+  const outcomes = new Uint8Array(columns * rows);
+  const buckets = (track.buckets = bucketsFor(g, seen.length / 3));
+  const counts = new Uint32Array(buckets.count * LEVEL_COUNT);
+  const perNs = columns / (span() + 1);
+  const { start, type, level } = O;
+  for (let i = 0; i < seen.length; i++) {
+    const o = seen[i];
+    if (type[o] === OPEN || start[o] < V.from) continue;
+    outcomes[rowOf[level[o]] * columns + Math.floor((start[o] - V.from) * perNs)] |= 1 << type[o];
+    if (type[o] === OK) counts[Math.floor((start[o] - buckets.from) / buckets.length) * LEVEL_COUNT + level[o]]++;
+  }
+  const extra = seen.length < 1000 ? 1 : 0;
   for (const outcome of [OK, FAIL, INFO])
-    for (let level = 0; level < LEVELS; level++) {
-      const dots = (x, w) => fill(g, ink[TYPE[outcome]], g.left + 2 * x, y(level), 2 * w + extra, 2 + extra, outcome === OK ? 0.55 : 1);
-      eachRun(outcomes.subarray(level * columns, (level + 1) * columns), 1 << outcome, dots);
+    for (let row = 0; row < rows; row++) {
+      const dots = (x, w) => fill(g, ink[TYPE[outcome]], g.left + 2 * x, top + 2 * row - 1, 2 * w + extra, 2 + extra, outcome === OK ? 0.45 : 1);
+      eachRun(outcomes.subarray(row * columns, (row + 1) * columns), 1 << outcome, dots);
     }
-  for (const [share, colour] of seen.length < PERCENTILES_MIN ? [] : [[0.99, ink.p99], [0.5, ink.p50]]) {
-    const points = Array.from({ length: buckets }, (_, n) => {
-      const level = percentile(counts.subarray(n * LEVELS, (n + 1) * LEVELS), share);
-      return level < 0 ? null : [g.left + ((n + 0.5) * (g.right - g.left)) / buckets, y(level) + 1];
+  const lines = seen.length < PERCENTILES_MIN ? [] : [[0.99, ink.p99, "— 99th percentile"], [0.5, ink.p50, "— median"]];
+  for (const [share, colour] of lines) {
+    const points = Array.from({ length: buckets.count }, (_, n) => {
+      const reached = percentile(counts.subarray(n * LEVEL_COUNT, (n + 1) * LEVEL_COUNT), share);
+      return reached < 0 ? null : [g.inside(buckets.from + (n + 0.5) * buckets.length), y(reached + 0.5)];
     });
     stroke(g, colour, points, { width: 1.5 });
   }
-  drawDurations(g, track, axis);
+  drawHeading(g, track, [...outcomeKey(), ...lines.map(([, colour, name]) => [name, colour])]);
 }
+
+const outcomeKey = () => [["■ ok", ink.ok], ["■ failed", ink.fail], ["■ unknown", ink.info]];
 
 // The level of a histogram at which `share` of its total is reached; -1 if it is empty.
 function percentile(counts, share) {
@@ -81,72 +115,129 @@ function percentile(counts, share) {
   return needed ? counts.findIndex((count) => (sum += count) >= needed) : -1;
 }
 
-// Stack the counts of each outcome, which are `count` triples, as bars that grow up from `bottom`.
-function drawStacks(g, counts, bottom, height) {
-  const count = counts.length / 3;
-  const width = (g.right - g.left) / count;
-  let most = 1;
-  for (let n = 0; n < count; n++) most = Math.max(most, counts[3 * n] + counts[3 * n + 1] + counts[3 * n + 2]);
-  for (let n = 0; n < count; n++) {
-    let top = bottom;
-    for (const outcome of [OK, FAIL, INFO]) {
-      const h = (counts[3 * n + outcome] / most) * height;
-      top -= h;
-      if (h) fill(g, ink[TYPE[outcome]], g.left + n * width, top, width > 4 ? width - 1 : width, Math.max(h, 1), outcome === OK ? 0.5 : 1);
-    }
-  }
-  return most;
+// The median, the 99th percentile and the maximum of the latencies of those operations that succeeded.
+function latenciesOf(ops) {
+  const succeeded = ops.filter((o) => O.type[o] === OK);
+  const sorted = new Float64Array(succeeded.length);
+  for (let i = 0; i < sorted.length; i++) sorted[i] = O.stop[succeeded[i]] - O.start[succeeded[i]];
+  sorted.sort();
+  return sorted.length ? [50, 99, 100].map((percent) => took(sorted[Math.ceil((sorted.length * percent) / 100) - 1])) : [];
 }
 
-// Count the operations by outcome, in `count` equal parts of [from, to] by when they completed.
-function completions(ops, from, to, count) {
+function describeLatency(track, time) {
+  if (!track.buckets) return "";
+  const [from, to] = bucketAt(track.buckets, time);
+  const [median, tail, most] = latenciesOf(visible(from, to).filter((o) => O.start[o] >= from));
+  return `${period(from, to)}: ${median ? `median ${median}, 99th percentile ${tail}, maximum ${most}` : "no request succeeded"}`;
+}
+
+// Count the operations by outcome, for the periods in which they completed: a triple for each.
+function completions(ops, { from, length, count }) {
   const counts = new Uint32Array(3 * count);
-  const perNs = count / (to - from + 1);
+  const { stop, type } = O;
   for (let i = 0; i < ops.length; i++) {
     const o = ops[i];
-    if (O.type[o] !== OPEN && O.stop[o] <= to) counts[3 * Math.floor((O.stop[o] - from) * perNs) + O.type[o]]++;
+    const bucket = Math.floor((stop[o] - from) / length);
+    if (type[o] !== OPEN && bucket >= 0 && bucket < count) counts[3 * bucket + type[o]]++;
   }
   return counts;
 }
 
+const totalsOf = (counts) => Array.from({ length: counts.length / 3 }, (_, n) => counts[3 * n] + counts[3 * n + 1] + counts[3 * n + 2]);
+
+// The count that fills a chart. A short burst, such as the final reads, exceeds it, and so does not flatten the rest.
+function usualMost(totals) {
+  const sorted = totals.filter(Boolean).sort((a, b) => a - b);
+  const usual = sorted[Math.floor(sorted.length * 0.85)] ?? 1;
+  return sorted.findLast((total) => total <= 2.5 * usual) ?? 1;
+}
+
+// Stack the counts of each outcome as bars that grow up from `bottom`, and end at the count `most`.
+function drawStacks(g, counts, { from, length }, { bottom, height }, most) {
+  totalsOf(counts).forEach((total, n) => {
+    const x = g.inside(from + n * length);
+    const width = g.inside(from + (n + 1) * length) - x;
+    let top = bottom;
+    for (const outcome of [OK, FAIL, INFO]) {
+      const h = (counts[3 * n + outcome] / Math.max(most, total)) * height;
+      top -= h;
+      if (h) fill(g, ink[TYPE[outcome]], x, top, width > 4 ? width - 1 : width, Math.max(h, 1), outcome === OK ? 0.6 : 1);
+    }
+  });
+}
+
 function drawThroughput(g, track, seen) {
-  const count = Math.max(40, bucketCount(g, seen.length));
-  const counts = completions(seen, V.from, V.to, count);
-  const most = drawStacks(g, counts, track.y + track.height - 2, track.height - 6);
-  const rate = (most * D.share * count * 1e9) / span();
-  // A few operations make no rate.
-  if (seen.length >= 5 * count) scaleLabel(g, `${rate.toLocaleString("en", { maximumSignificantDigits: 2 })}/s`, track.y + 8);
+  const buckets = (track.buckets = bucketsFor(g, seen.length));
+  const counts = completions(filtered, buckets);
+  const rateOfOne = (D.share * 1e9) / buckets.length;
+  const totals = totalsOf(counts);
+  const plot = plotOf(track);
+  const needed = usualMost(totals) * rateOfOne;
+  const by = roundStep(needed, Math.floor(plot.height / 13));
+  const top = Math.ceil(needed / by) * by;
+  for (let n = Math.round(top / by); n >= 0; n--) drawGridLine(g, plot.bottom - ((n * by) / top) * plot.height, n ? perSecond(n * by) : "0");
+  drawStacks(g, counts, buckets, plot, top / rateOfOne);
+  const peak = Math.max(...totals) * rateOfOne;
+  if (peak > top * 1.001) {
+    const text = `↑ ${perSecond(peak)}`;
+    const x = g.inside(buckets.from + totals.indexOf(Math.max(...totals)) * buckets.length);
+    write(g, text, Math.min(x, g.right - widthOf(text, SMALL)), track.y + HEADING / 2, { font: SMALL, colour: ink.soft, backed: true });
+  }
+  drawHeading(g, track, [[`responses per second, in periods of ${roundly(buckets.length)}`, ink.soft]]);
+  drawOutages(g, plot);
+}
+
+const outageOf = ({ impact }) => (impact?.outage_ns ? { start: impact.during.stall[0], stop: impact.during.stall[1] } : null);
+
+function drawOutages(g, plot) {
+  D.faults.forEach((fault, id) => {
+    const outage = outageOf(fault);
+    if (!outage || !isInView(outage)) return;
+    const box = boxOf(g, outage, plot.top - 2, 3);
+    fill(g, ink.proof, box.x, box.y, box.w, box.h);
+    const text = [`outage ${took(outage.stop - outage.start)}`, took(outage.stop - outage.start)].find((one) => widthOf(one, SMALL) < box.w + 8);
+    if (text) write(g, text, box.x, plot.top + 8, { font: SMALL, colour: ink.proof, backed: true, item: faultItem(id) });
+  });
+}
+
+function describeThroughput(track, time) {
+  const { length } = track.buckets;
+  const [from, to] = bucketAt(track.buckets, time);
+  const [ok, failed, unknown] = Array.from(completions(filtered, { from, length, count: 1 }), (count) => count * D.share);
+  return `${period(from, to)}: ${counted(ok, "success", "successes")} (${perSecond((ok * 1e9) / length)}), ${failed} failed, ${unknown} unknown`;
 }
 
 // How long updates took to reach half of the nodes, and all of them.
 function drawSpreading(g, track) {
-  const axis = durations(Math.max(1e6, Math.min(...D.spreading.map((p) => p[1]))), Math.max(...D.spreading.map((p) => p[2])));
+  const y = drawDurationAxis(g, track, levelOf(Math.max(1e6, Math.min(...D.spreading.map((p) => p[1])))), levelOf(Math.max(...D.spreading.map((p) => p[2]))));
   const seen = D.spreading.filter(([time]) => time >= V.from && time <= V.to);
-  const y = (ns) => track.y + track.height - 4 - axis.share(ns) * (track.height - 8);
   for (const [column, colour] of [[2, ink.p99], [1, ink.p50]]) {
-    const points = seen.map((point) => [g.x(point[0]), y(point[column])]);
+    const points = seen.map((point) => [g.x(point[0]), y(levelOf(point[column]))]);
     stroke(g, colour, points, { width: 1.5 });
     for (const [x, top] of points.length < 60 ? points : []) disc(g, colour, x, top, 2);
   }
-  drawDurations(g, track, axis);
+  drawHeading(g, track, [["time for an update to reach", ink.soft], ["— half of the nodes", ink.p50], ["— all nodes", ink.p99]]);
 }
 
 // --- overview: the whole run, which is redrawn only with the layout
 
+const OVERVIEW = 22;
 const wholeScale = () => scale(layout.width, layout.left, { from: D.begin, to: D.end });
 
 function drawOverview() {
-  const g = frame($("overview"), wholeScale(), 30);
-  fill(g, ink.panel, g.left, 0, g.right - g.left, 30);
+  $("overview").style.width = `${layout.width}px`;
+  const g = frame($("overview"), wholeScale(), OVERVIEW);
+  fill(g, ink.panel, g.left, 0, g.right - g.left, OVERVIEW);
   D.faults.forEach((_, id) => {
     const box = boxOf(g, faultItem(id), 0, 3, 1);
     fill(g, ink.fault, box.x, box.y, box.w, box.h, 0.6);
   });
-  // Square roots keep a burst, such as the final reads, from flattening all else.
-  const counts = completions(filtered, D.begin, D.end, Math.floor((g.right - g.left) / 3));
-  drawStacks(g, Float32Array.from(counts, Math.sqrt), 30, 24);
-  for (const anomaly of D.anomalies) disc(g, ink.proof, g.inside(anomaly.moment), 26, 3);
-  write(g, "overview", 0, 15, { room: g.left - 4, font: SMALL, colour: ink.soft });
+  const count = Math.floor((g.right - g.left) / 3);
+  const buckets = { from: D.begin, length: (D.end - D.begin + 1) / count, count };
+  const counts = completions(filtered, buckets);
+  drawStacks(g, counts, buckets, { bottom: OVERVIEW, height: OVERVIEW - 5 }, usualMost(totalsOf(counts)));
+  for (const anomaly of D.anomalies) disc(g, ink.proof, g.inside(anomaly.moment), OVERVIEW - 4, 3);
+  write(g, "overview", 0, OVERVIEW / 2, { room: g.left - 4, font: SMALL, colour: ink.soft });
   paintLabels(g);
 }
 

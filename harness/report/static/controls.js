@@ -4,6 +4,7 @@ const OPTIONS_MAX = 1000;
 function fillSelect(id, options, chosen) {
   const all = chosen === null || options.some(([value]) => value === chosen) ? options : [[chosen, chosen], ...options];
   $(id).replaceChildren(new Option("all", ""), ...all.map(([value, text]) => new Option(text.slice(0, 40), value)));
+  if (options.length >= OPTIONS_MAX) $(id).append(Object.assign(new Option("for others, search the operations"), { disabled: true }));
   $(id).value = chosen ?? "";
   $(id).parentElement.hidden = !all.length;
 }
@@ -13,7 +14,7 @@ function keyOptions() {
   const keys = new Set(D.keys.slice(0, OPTIONS_MAX));
   if (D.fs.includes("txn")) for (let o = 0; o < Math.min(O.n, 5000) && keys.size < OPTIONS_MAX; o++) keysOf(o).forEach((key) => keys.add(key));
   const broken = D.orders.map((order) => order.key);
-  const others = [...keys].filter((key) => !broken.includes(key)).sort(new Intl.Collator("en", { numeric: true }).compare);
+  const others = [...keys].filter((key) => !broken.includes(key)).sort(byName);
   return [...broken.map((key) => [key, `${key} (not linearizable)`]), ...others.map((key) => [key, key])].filter(([key]) => key);
 }
 
@@ -68,7 +69,7 @@ const ACTIONS = {
   in: () => zoomAt(V.item && isInView(V.item) ? Math.max(V.item.start, V.from) : middle(), 0.5),
   out: () => zoomAt(middle(), 2),
   all: () => look(D.begin, D.end),
-  failure: () => follow({ anomaly: V.anomaly + 1 }),
+  failure: () => evidence() && follow({ anomaly: V.anomaly + 1 }),
 };
 const KEYS = {
   "+": ACTIONS.in,
@@ -91,14 +92,22 @@ function place(event) {
   return [event.clientX - box.left, event.clientY - box.top];
 }
 
-function showTip(item, [x, y] = []) {
+function tipAt(x, y, reach) {
+  const item = itemAtPoint(x, y, reach);
+  if (item?.kind !== "moment") return item && sentenceOf(item);
+  const track = trackAt(y);
+  const gap = track?.isMinor && D.records.gaps.find((one) => one.node === (track.name === "log" ? track.node : "") && one.start <= item.start && item.start <= one.stop);
+  return gap ? gapText(gap) : (track?.describe?.(track, item.start) ?? (item.node && sentenceOf(item)));
+}
+
+function showTip(text, event) {
   const tip = $("tip");
-  tip.hidden = !item || (item.kind === "moment" && !item.node);
+  tip.hidden = !text;
   if (tip.hidden) return;
-  tip.textContent = sentenceOf(item);
+  tip.textContent = text;
   tip.style.left = "0";
-  tip.style.left = `${Math.max(0, Math.min(x + 10, layout.width - tip.offsetWidth - 1))}px`;
-  tip.style.top = `${$("tracks").offsetTop + y + 16}px`;
+  tip.style.left = `${Math.max(0, Math.min(event.clientX + 10, document.documentElement.clientWidth - tip.offsetWidth - 4))}px`;
+  tip.style.top = `${event.clientY + 16}px`;
 }
 
 function listenToPointers(canvas) {
@@ -115,7 +124,7 @@ function listenToPointers(canvas) {
   canvas.addEventListener("pointermove", (event) => {
     const [x, y] = place(event);
     const before = down.get(event.pointerId);
-    if (before === undefined) return showTip(picture && itemAtPoint(x, y, 4), [x, y]);
+    if (before === undefined) return showTip(picture && tipAt(x, y, 4), event);
     if (Math.abs(x - before) < 4 && !hasMoved) return;
     hasMoved = true;
     showTip(null);
@@ -133,8 +142,10 @@ function listenToPointers(canvas) {
     if (hasMoved || event.type === "pointercancel") return changed();
     const [x, y] = place(event);
     cursor = layout.tracks.indexOf(trackAt(y));
-    select(itemAtPoint(x, y, event.pointerType === "touch" ? 12 : 4));
-    showTip(V.item, [x, y]); // on a phone, the details are out of sight
+    const reach = event.pointerType === "touch" ? 12 : 4;
+    navigate(() => select(itemAtPoint(x, y, reach)));
+    $("tracks").focus({ preventScroll: true });
+    showTip(tipAt(x, y, reach), event); // on a phone, the details are out of sight
   };
   canvas.addEventListener("pointerup", release);
   canvas.addEventListener("pointercancel", release);
@@ -180,17 +191,16 @@ function listen() {
     showTip(null);
     act();
   });
-  listenToPointers($("tracks"));
+  for (const id of ["tracks", "pinned"]) listenToPointers($(id));
   listenToOverview($("overview"));
-  listenToTable();
-  listenToSteps();
+  listenToTabs();
   document.addEventListener("click", followClick);
   addEventListener("hashchange", followAddress);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
     readColours();
     changed("layout");
   });
-  new ResizeObserver(() => $("tracks").clientWidth !== layout.width && changed("layout")).observe($("tracks"));
+  new ResizeObserver(() => layout.size !== sizeOfLanes() && changed("layout")).observe($("lanes"));
 }
 
 function listenToCopyButtons() {
@@ -223,12 +233,11 @@ async function begin() {
 
 window.splitbrain = {
   ready: begin().catch((error) => {
-    $("trouble").hidden = false;
-    $("trouble").textContent = `This browser cannot show the timeline (${error}). The rest of this page works without it.`;
+    showTrouble("trouble", `This browser cannot show the timeline (${error}).`);
     throw error;
   }),
-  // Resolves once the sequence diagram is drawn.
-  steps: showSteps,
+  // Resolves once the open tab has its contents.
+  panel: async () => void (await panelDrawn),
   zoom: (from, to) => look(from * 1e9, to * 1e9),
   // The visible range in ns: [from, to).
   stretch: () => [V.from, V.to],

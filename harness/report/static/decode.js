@@ -41,7 +41,7 @@ function codes(bytes, count) {
 }
 
 // The running sum of a column of zigzag-encoded differences. It uses no shifts, as times exceed 32 bits.
-function sums(bytes, count) {
+function sums(bytes, count, factor) {
   const out = new Float64Array(count);
   let sum = 0;
   for (let i = 0, at = 0; i < count; i++) {
@@ -49,7 +49,7 @@ function sums(bytes, count) {
     let size = (bytes[at] & 127) >> 1;
     for (let unit = 64; bytes[at++] > 127; unit *= 128) size += (bytes[at] & 127) * unit;
     sum += isNegative ? -size - 1 : size;
-    out[i] = sum;
+    out[i] = sum * factor;
   }
   return out;
 }
@@ -60,7 +60,7 @@ function parse(bytes) {
   let at = 4 + size;
   for (const [name, length] of data.columns) {
     const decode = name === "index" || name === "time" ? sums : codes;
-    data[name] = decode(bytes.subarray(at, at + length), data.count);
+    data[name] = decode(bytes.subarray(at, at + length), data.count, name === "time" ? data.unit : 1);
     at += length;
   }
   data.end = Math.max(data.end, data.begin + 1000);

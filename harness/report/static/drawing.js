@@ -32,7 +32,7 @@ function fitted(text, room, font) {
   const start = text.slice(0, Math.max(0, Math.ceil(room / 3)));
   if (start === text && widthOf(text, font) <= room) return text;
   const keep = bisect(start.length, (n) => widthOf(`${start.slice(0, n + 1)}…`, font) > room);
-  return keep < 6 ? "" : `${start.slice(0, keep).trimEnd()}…`;
+  return keep < 6 ? "" : `${startOf(text, keep).trimEnd()}…`;
 }
 
 // The horizontal geometry: names are left of `left`, and the range is drawn from there to `right`.
@@ -156,14 +156,4 @@ function packed(pieces, extent) {
     (rows[row] ??= []).push(piece);
   }
   return rows;
-}
-
-function grouped(values, keyFor) {
-  const groups = new Map();
-  for (const value of values) {
-    const key = keyFor(value);
-    if (!groups.has(key)) groups.set(key, []);
-    groups.get(key).push(value);
-  }
-  return groups;
 }

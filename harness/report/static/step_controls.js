@@ -1,32 +1,44 @@
-// Moves through the steps. They are unpacked only when they come into view, so that they do not delay the timeline.
+// The tab Steps. Its data is unpacked only when it opens, so that it does not delay the timeline.
 const unpackedSteps = new Map();
 
-async function showSteps() {
+PANELS.steps = async (isNew) => {
   const payload = STEP_PAYLOADS.get(V.run);
-  if ($("steps")) $("steps").hidden = !payload;
-  if (!payload) return;
+  $("stepping").hidden = !payload;
+  if (!payload || !isNew) return;
   if (!unpackedSteps.has(payload)) unpackedSteps.set(payload, unpackSteps(payload));
   const steps = await unpackedSteps.get(payload);
-  const step = steps.byId.get(V.step) ?? steps.opening;
-  if (payload !== STEP_PAYLOADS.get(V.run) || (S === steps && S.selected === step)) return;
-  S = steps;
-  $("step-scope").value = S.scope;
-  $("step-find").value = S.wanted;
+  if (payload !== STEP_PAYLOADS.get(V.run)) return;
+  const scope = Object.hasOwn(SCOPES, option("steps")) ? option("steps") : steps.usualScope;
+  const wanted = option("stepfind").trim().toLowerCase();
+  const isRefiltered = scope !== steps.scope || wanted !== steps.wanted;
+  const isOtherRun = S !== steps;
+  S = Object.assign(steps, { scope, wanted });
+  if (isRefiltered) S.unfolded.clear();
+  if (isRefiltered || isOtherRun) drawSequence();
+  $("step-scope").value = scope;
   $("step-note").textContent = stepsNote();
-  drawSequence();
+  const [step, trouble] = chosenStep();
+  showTrouble("step-trouble", trouble);
   drawStep(step);
+};
+
+// The step that the address names, or else the one nearest to the selection; and why that is not what was asked for.
+function chosenStep() {
+  if (S.byId.has(V.step)) return [S.byId.get(V.step)];
+  if (V.step) return [S.opening, `This page has no step ${cut(V.step, 30)}, so it shows ${S.opening.id}, where the failure is.`];
+  if (!V.item) return [(S.wanted && S.steps.find(isStepWanted)) || S.opening];
+  const { start, stop, node } = V.item;
+  const own = S.steps.filter((step) => step.node === node);
+  const distance = (step) => Math.abs(step.time_ns - (V.item.kind === "op" ? stop : start));
+  const step = (own.length ? own : S.steps).reduce((best, one) => (distance(one) < distance(best) ? one : best));
+  const isWithin = step.time_ns >= start && step.time_ns <= stop;
+  return [step, !isWithin && `This page has no step of the selection at ${period(start, stop)}. The nearest one is at ${moment(step.time_ns)}.`];
 }
 
 function stepsNote() {
   const scope = S.is_outage ? "This failure is about a period, so every step up to its end counts as its causal past. The key steps include how each node last handled each timer and type of message." : "";
   if (!S.is_simulated) return `${scope} The state of a real process is not recorded.`;
   return S.has_states ? scope : `${scope} States were not recorded, or were too large.${S.replay && ` To record them: ${S.replay} --messages.`}`;
-}
-
-async function goToSteps() {
-  await showSteps();
-  $("steps")?.scrollIntoView();
-  $("sequence")?.focus({ preventScroll: true });
 }
 
 const senderOfSelected = () => S.selected.received.map(sendingStep).find(Boolean);
@@ -38,20 +50,23 @@ function drawStep(step) {
     drawSequence();
   }
   const shown = S.steps.filter(isStepShown);
-  $("step-count").textContent = `${shown.indexOf(step) + 1} of ${shown.length} shown`;
+  const matches = S.steps.filter(isStepWanted).length;
+  const found = matches ? counted(matches, "step matches", "steps match") : "No step matches";
+  $("step-count").textContent = S.wanted ? `${found}, of ${S.steps.length} in this page` : `${shown.indexOf(step) + 1} of ${shown.length} shown`;
   $("step-cause").ariaDisabled = String(!senderOfSelected());
   drawStates();
   drawStepPanel();
   markSelectedRow();
   // The control that led here may be gone.
-  if (V.step && document.activeElement === document.body) $("sequence").focus({ preventScroll: true });
+  if (document.activeElement === document.body) $("sequence").focus({ preventScroll: true });
 }
 
 function selectStep(step) {
   if (!step) return;
+  select(momentItem(step.time_ns, step.node));
+  reveal(V.item);
   V.step = step.id;
-  drawStep(step);
-  saveAddressSoon();
+  S.selected = step;
 }
 
 function unfoldSteps(steps) {
@@ -91,21 +106,7 @@ function onStepKey(event) {
   act(event);
 }
 
-function filterSteps() {
-  if (!S) return;
-  S.scope = $("step-scope").value;
-  S.wanted = $("step-find").value.trim().toLowerCase();
-  S.unfolded.clear();
-  drawSequence();
-  drawStep(S.selected);
-}
-
-function listenToSteps() {
-  if (!$("steps")) return;
-  for (const [name, key] of Object.entries({ back: "ArrowUp", next: "ArrowDown", cause: "s", evidence: "f" }))
-    $(`step-${name}`).addEventListener("click", (event) => S && STEP_KEYS[key](event));
-  $("steps").addEventListener("keydown", onStepKey);
-  for (const id of ["step-scope", "step-find"]) $(id).addEventListener("input", filterSteps);
-  new ResizeObserver(() => S && drawStep(S.selected)).observe($("sequence"), { box: "border-box" });
-  new IntersectionObserver((changes) => changes.at(-1).isIntersecting && showSteps()).observe($("steps"));
-}
+for (const [name, key] of Object.entries({ back: "ArrowUp", next: "ArrowDown", cause: "s", evidence: "f" }))
+  $(`step-${name}`).addEventListener("click", (event) => S && STEP_KEYS[key](event));
+$("steps").addEventListener("keydown", onStepKey);
+new ResizeObserver(() => S?.selected && openTab() === "steps" && drawStep(S.selected)).observe($("sequence"), { box: "border-box" });

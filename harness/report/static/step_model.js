@@ -16,7 +16,6 @@ const SCOPES = {
 const STEP_DEFAULTS = { omitted: 0, marks: [], received: [], sent: [], events: [], recovered: [], effects: [], calls: [], earlier: {}, changed: {} };
 let S = null;
 
-const byName = (a, b) => a.localeCompare(b, "en", { numeric: true });
 const stepId = (node, number) => `${node}:${number}`;
 const sourceOf = (message) => (message.kind === "request" ? CLIENTS : message.src);
 const targetOf = (message) => (message.kind === "reply" ? CLIENTS : message.dst);
@@ -25,7 +24,8 @@ const arrivingStep = (message) => S.byId.get(stepId(message.dst, message.arrived
 const messageWords = (message) => [message.type, ...Object.entries(message.fields).map(([name, value]) => `${name}=${value}`)];
 const searchedText = (step) =>
   (step.text ??= [[...step.received, ...step.sent].map(messageWords), step.events, step.effects, step.calls.map(([, name]) => name), Object.entries(step.changed)].flat(2).join(" ").toLowerCase());
-const isStepShown = (step) => (S.wanted ? searchedText(step).includes(S.wanted) : SCOPES[S.scope](step)) || S.unfolded.has(step);
+const isStepWanted = (step) => (S.wanted ? searchedText(step).includes(S.wanted) : SCOPES[S.scope](step));
+const isStepShown = (step) => isStepWanted(step) || S.unfolded.has(step);
 
 async function unpackSteps(payload) {
   const data = JSON.parse(new TextDecoder().decode(await inflate(payload.textContent)));
@@ -43,7 +43,8 @@ async function unpackSteps(payload) {
     byId: new Map(steps.map((step) => [step.id, step])),
     columns: [...names].sort((a, b) => rank(a) - rank(b) || byName(a, b)),
     byzantine: new Set(messages.filter((message) => message.is_byzantine).map((message) => message.src)),
-    scope: steps.filter(SCOPES.past).length > PAST_SHOWN_MAX ? "key" : "past",
+    usualScope: steps.filter(SCOPES.past).length > PAST_SHOWN_MAX ? "key" : "past",
+    scope: null,
     wanted: "",
     unfolded: new Set(),
     openGroups: new Set(),
@@ -57,7 +58,7 @@ function statesAfter(last) {
   const apply = (node, patch, step, isExact) => {
     if (!states.has(node)) states.set(node, new Map());
     const state = states.get(node);
-    for (const [path, value] of Object.entries(patch)) state.set(path, { value, old: state.get(path)?.value ?? null, step, isExact });
+    for (const [path, value] of Object.entries(patch)) state.set(path, { value: readable(path, value), old: state.get(path)?.value ?? null, step, isExact });
   };
   for (const step of S.steps.slice(0, last.position + 1)) {
     for (const [node, patch] of Object.entries(step.earlier)) apply(node, patch, step, false);

@@ -6,6 +6,17 @@ const UNFOLDED_VALUE_MAX = 120;
 const groupOf = (path) => path.match(/^[^.[]*/)[0];
 const isChange = (entry) => entry?.step === S.selected && entry.isExact;
 const shownValue = (entry) => entry?.value ?? (isChange(entry) ? "removed" : "–");
+// What a reader asks first about a node. These values stand above all others.
+const FOREMOST = ["(process)", "role", "leader", "primary", "term", "view", "epoch", "height", "round"];
+const HUGE = /(?<![\w'"])(-?)(?:4611686018427387904|922337203685477580[78])\b/g;
+
+// Protocols write times in nanoseconds, and infinity as 2 ** 62 or 2 ** 63.
+function readable(path, value) {
+  if (!/^-?\d+$/.test(value) || !path.endsWith("_ns")) return value?.replace(HUGE, "$1inf") ?? null;
+  if (Math.abs(value) >= 2 ** 61) return "never";
+  return value === "0" ? value : `${Number((value / 1e9).toFixed(Math.abs(value) < 1e3 ? 9 : 6))} s`;
+}
+
 // Long names may break after a dot or before a bracket.
 const breakable = (path) => path.split(/(?<=\.|\w_)|(?=\[)/).flatMap((part) => [part, element("wbr")]);
 
@@ -66,13 +77,15 @@ function drawStates() {
   const ticking = (path) => S.steps.filter((step) => Object.hasOwn(step.changed, path)).length > S.steps.length / 2;
   const lateness = (path) => (ticking(path) ? 2 : isBrief([path]) ? 0 : 1);
   const changes = Object.keys(S.selected.changed).map((path) => [lateness(path), path]).sort(([a], [b]) => a - b).map(([, path]) => path);
+  const foremost = FOREMOST.filter((path) => groups.get(path)?.includes(path) && isBrief(groups.get(path)));
   const names = hasColumns ? [...states.keys()].map((node) => element("b", node === S.selected.node ? "acting" : "", node)) : [];
   styled(box, { nodes: states.size, name: `${NAME_SHARE * 100}%` }).replaceChildren(
     element("div", "state-row heads", element("b", "", "State"), ...names),
+    ...foremost.map(rowOf),
     element("h4", "", changes.length ? "Changed by this step" : "This step changed nothing"),
     ...changes.map(rowOf),
     element("h4", "", "Whole state ", element("span", "note", "click a value to go to its last change")),
-    ...[...groups.values()].filter(isBrief).map(([path]) => rowOf(path)),
+    ...[...groups.values()].filter((paths) => isBrief(paths) && !foremost.includes(paths[0])).map(([path]) => rowOf(path)),
     ...[...groups].filter(([, paths]) => !isBrief(paths)).map(([name, paths]) => stateGroup(name, paths, states, rowOf)),
   );
 }

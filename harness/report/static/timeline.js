@@ -1,37 +1,7 @@
-// Stacks the tracks on one time axis, and draws what crosses them: messages, dependencies and the legal order.
-const AXIS = 20;
+// Draws the tracks on one time axis, and what crosses them: messages, dependencies and the legal order.
 const ARROWS_MAX = 200;
 const NAMED_ARROWS_MAX = 40;
-const layout = { width: 0, left: 0, top: 0, height: 0, tracks: [], clients: [], rowOfLane: null, cited: [], writes: [], wrong: -1 };
 let picture = null;
-
-function layOut() {
-  const width = Math.max($("tracks").clientWidth, 200);
-  const isNarrow = width < 600;
-  const liars = new Set(D.faults.flatMap((fault) => (fault.is_byzantine ? fault.nodes : [])));
-  const nameWidth = (node) => widthOf(node, BOLD) + (liars.has(node) && !isNarrow ? widthOf(" Byzantine", SMALL) + 4 : 0);
-  const names = [...D.roles.map(([node]) => nameWidth(node)), ...D.faults.map((fault) => widthOf(fault.family))];
-  const left = Math.ceil(Math.min(Math.max(isNarrow ? 56 : 76, ...names) + 8, width / 3));
-  const clients = clientTracks();
-  const groups = [faultTracks(), nodeTracks(scale(width, left, home())), clients.tracks, ...chartTracks(isNarrow).map((track) => [track])];
-  const top = AXIS + (pins().length ? BADGE + 6 : 0);
-  let y = top;
-  for (const group of groups.filter((tracks) => tracks.length)) {
-    group[0].isFirst = true;
-    y += 4;
-    for (const track of group) {
-      y += track.isFirst ? 0 : (track.gap ?? 0);
-      track.y = y;
-      y += track.height;
-    }
-    y += 4;
-  }
-  const shown = evidence();
-  Object.assign(layout, { width, left, top, height: y, tracks: groups.flat(), clients: clients.tracks, rowOfLane: clients.rowOfLane });
-  layout.cited = shown ? operationsOf(shown.ops) : [];
-  layout.writes = shown ? operationsOf(shown.writes) : [];
-  layout.wrong = shown && shown.wrong !== null ? operationOf(shown.wrong) : -1;
-}
 
 function drawTimeline() {
   const g = frame($("tracks"), scale(layout.width, layout.left, V), layout.height);
@@ -49,8 +19,7 @@ function drawTimeline() {
   drawSelection(g);
   paintLabels(g);
   picture = g;
-  const range = period(V.from, V.to, span() > 1e7 ? 3 : 6);
-  $("shown").textContent = `${counted(seen.length, "operation")} in ${range}.`;
+  drawHead();
 }
 
 function drawAxis(g) {
@@ -73,7 +42,7 @@ function drawBackdrop(g) {
     if (isInView(item)) fill(g, colour, box.x, box.y, box.w, box.h, alpha);
   };
   for (const track of layout.tracks) {
-    if (track.isFirst) fill(g, ink.line, 0, track.y - 4, g.right, 1);
+    if (track.isFirst) fill(g, ink.line, 0, track.y - 2, g.right, 1);
     if (track.node) fill(g, ink.soft, 0, track.y, g.right, track.height, 0.07);
   }
   if (V.item?.kind === "fault") band(V.item, ink.fault, 0.12);
@@ -88,12 +57,12 @@ function drawName(g, track) {
   const font = track.isRole ? BOLD : track.isMinor || track.isClient ? SMALL : FONT;
   const colour = track.tag ? ink.proof : track.isRole ? ink.ink : ink.soft;
   const x = track.isMinor ? 10 : 0;
-  const y = track.y + track.height / 2;
-  const room = g.left - x - 4;
+  const y = track.y + (track.isChart ? HEADING : track.height) / 2;
+  const room = g.left - x - 4 - (track.isFirst || (track.isClient && track.y < layout.clients[0].y + 17) ? BUTTONS - 2 : 0);
   const isTooLong = track.isClient && widthOf(track.name, font) > room;
   write(g, isTooLong ? track.name.replace("client ", "") : track.name, x, y, { room, font, colour });
   const tagX = widthOf(track.name, font) + 5;
-  if (track.tag && tagX + widthOf(track.tag, SMALL) < g.left) write(g, track.tag, tagX, y, { font: SMALL, colour });
+  if (track.tag && tagX + widthOf(track.tag, SMALL) < g.left - BUTTONS + 2) write(g, track.tag, tagX, y, { font: SMALL, colour });
 }
 
 // The numbers of the summary's events. Where they would collide, they move apart and point to their times.
@@ -110,7 +79,7 @@ function drawPins(g) {
 }
 
 function drawMessages(g) {
-  const middles = new Map(layout.tracks.filter((track) => track.name === "events").map((track) => [track.node, track.y + track.height / 2]));
+  const middles = new Map(layout.tracks.filter((track) => track.name === "events").map((track) => [track.node, marksY(track)]));
   const isShown = (entry) => middles.has(entry.sender) && middles.has(entry.node) && entry.time >= V.from && entry.time <= V.to;
   const messages = D.records.entries.filter(isShown);
   const selected = V.item?.kind === "entry" ? D.records.entries[V.item.id] : null;
@@ -220,13 +189,14 @@ function nearest(items, time) {
 
 function drawLegend() {
   const has = (look) => D.roles.some(([, spans]) => spans.some((one) => LOOKS[one[2]] === look));
-  const hasLines = D.has.times && (O.n >= PERCENTILES_MIN || D.spreading.length);
   const entries = [
     ...LOOKS.map((look, n) => [look, D.looks[n], has(look)]),
     ["struck", "target of a fault", D.faults.some((fault) => !fault.is_byzantine && fault.nodes.length)],
     ["byzantine", "Byzantine", D.faults.some((fault) => fault.is_byzantine)],
     ["message", "message", D.records.entries.some((entry) => entry.look === "message")],
     ["lost", "lost message", D.records.entries.some((entry) => entry.look === "lost")],
+    ["error", "logged error", D.records.entries.some((entry) => entry.look === "error")],
+    ["warning", "logged warning", D.records.entries.some((entry) => entry.look === "warning")],
     ["ok", "ok", O.n],
     ["fail", "failed", O.n],
     ["info", "outcome unknown", O.n],
@@ -235,8 +205,6 @@ function drawLegend() {
     ["proof", "wrong response", layout.wrong >= 0],
     ["moment", evidence()?.outage ? "outage begins" : "anomaly observed", evidence()],
     ["order", "legal order", legalOrder()],
-    ["median", D.spreading.length ? "median; half of the nodes" : "median", hasLines],
-    ["tail", D.spreading.length ? "99th percentile; all nodes" : "99th percentile", hasLines],
   ];
   const shown = entries.filter(([, , isShown]) => isShown);
   $("legend").replaceChildren(...shown.map(([look, text]) => element("span", "", element("i", `dot ${look}`), text)));
@@ -251,9 +219,9 @@ function redraw() {
   }
   drawTimeline();
   frameOverview();
-  if (stale.details) drawDetails();
-  stale.layout = false;
-  stale.details = false;
-  tableSoon();
+  if (stale.place) scrollToSelection();
+  if (stale.details) showSelection();
+  drawPanel(stale.details);
+  Object.assign(stale, { layout: false, details: false, place: false });
   saveAddressSoon();
 }

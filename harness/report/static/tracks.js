@@ -49,21 +49,21 @@ function drawFaults(g, track, items) {
 
 // --- nodes
 
-function nodeTracks(geometry) {
+// A group of tracks for each node, as [name, tracks], and one for evidence that belongs to none.
+function nodeGroups(geometry) {
   const nodes = D.roles.filter(([node]) => hasNode(node));
   const pieces = evidencePieces();
   const isCrowded = nodes.length > 12;
-  const height = Math.max(6, Math.min(22, Math.floor(360 / nodes.length)));
-  const entries = grouped(D.records.entries.keys(), (id) => D.records.entries[id].node);
+  const height = Math.max(6, Math.min(20, Math.floor(360 / nodes.length)));
+  const { entries } = D.records;
+  const recorded = Map.groupBy([...entries.keys()].filter((id) => hasTime(entries[id])), (id) => entries[id].node);
   const homeless = pieces.filter((piece) => !D.roles.some(([node]) => node === piece.item.node));
-  return [
-    ...nodes.flatMap(([node, spans]) => {
-      const own = pieces.filter((piece) => piece.item.node === node);
-      const recorded = isCrowded && !own.length ? [] : (entries.get(node) ?? []);
-      return [roleTrack(node, spans, height), ...entryTracks(node, recorded), ...evidenceTracks(geometry, own, node)];
-    }),
-    ...evidenceTracks(geometry, homeless, ""),
-  ];
+  const groups = nodes.map(([node, spans]) => {
+    const own = pieces.filter((piece) => piece.item.node === node);
+    const records = isCrowded && !own.length ? [] : entryTracks(node, recorded.get(node) ?? []);
+    return [node, [roleTrack(node, spans, height), ...records, ...evidenceTracks(geometry, own, node)]];
+  });
+  return [...groups, ["evidence", evidenceTracks(geometry, homeless, "")]];
 }
 
 function roleTrack(node, spans, height) {
@@ -74,11 +74,10 @@ function roleTrack(node, spans, height) {
     tag: isByzantine ? "Byzantine" : "",
     node,
     isRole: true,
-    gap: height > 16 ? 5 : 0,
     height,
     items: (from, to) => spans.filter(([start, stop]) => stop > from && start <= to).map(([start]) => momentItem(Math.max(start, from), node)),
     draw(g, track) {
-      const h = height - (height > 16 ? 6 : 3);
+      const h = height - (height > 16 ? 5 : 3);
       for (const one of spans) if (one[1] >= V.from && one[0] <= V.to) drawRole(g, one, track.y + 2, h);
       const struck = within(faults, V.from, V.to).sort((a, b) => D.faults[a.id].is_byzantine - D.faults[b.id].is_byzantine);
       for (const item of struck) {
@@ -106,7 +105,9 @@ const ENTRY_INK = { error: "proof", warning: "info", lost: "proof", message: "ok
 
 // One track for a node's log lines, and one for its events and the messages that it received.
 function entryTracks(node, ids) {
-  const kinds = grouped(ids, (id) => (isLogged(D.records.entries[id]) ? "log" : "events"));
+  const kinds = Map.groupBy(ids, (id) => (isLogged(D.records.entries[id]) ? "log" : "events"));
+  // Beside a log, or without a failure, a few events only repeat the roles.
+  if (kinds.has("log") || !evidence()) kinds.delete("events");
   return [...kinds].sort(([a], [b]) => (a === "log") - (b === "log")).map(([name, own]) => {
     const items = own.map(entryItem);
     const hasArrows = D.roles.length <= 7 && own.some((id) => D.records.entries[id].sender);
@@ -114,21 +115,53 @@ function entryTracks(node, ids) {
       name,
       isMinor: true,
       node,
-      height: hasArrows ? 34 : 13,
+      height: hasArrows ? 22 : 13,
+      large: 78,
       items: (from, to) => within(items, from, to),
       draw: (g, track) => drawEntries(g, track, within(items, V.from, V.to)),
     };
   });
 }
 
+const marksY = (track) => track.y + (track.isLarge ? 6.5 : track.height / 2);
+
+// Hatch the periods for which the page lacks a track's entries.
+function drawGaps(g, track) {
+  const node = track.name === "log" ? track.node : "";
+  for (const gap of D.records.gaps.filter((one) => one.node === node && isInView(one))) {
+    const { x, y, w, h } = boxOf(g, gap, marksY(track) - 5, 10, 0);
+    for (let at = x; at + 5 < x + w; at += 6) stroke(g, ink.soft, [[at, y + h], [at + 5, y]], { alpha: 0.35 });
+    const text = node ? `${counted(gap.lines, "line")} left out` : "left out";
+    if (widthOf(text, SMALL) + 20 < w) write(g, text, x + (w - widthOf(text, SMALL)) / 2, y + h / 2, { font: SMALL, colour: ink.soft, backed: true });
+  }
+}
+
+// An enlarged track has several lines for labels. Each entry takes the first that is free.
+function labelEntries(g, track, items) {
+  const free = Array(Math.floor(track.height / 13) - 1).fill(0);
+  for (const item of items) {
+    const x = g.x(item.start) + 3;
+    const line = free.findIndex((from) => from <= x);
+    const { text, look } = D.records.entries[item.id];
+    const style = { font: SMALL, colour: look === "error" ? ink.proof : ink.soft, room: Math.min(220, g.right - x), backed: true, item };
+    const y = track.y + 13 * line + 19.5;
+    if (line < 0 || !write(g, text, x, y, style)) continue;
+    free[line] = x + g.labels.at(-1).w + 8;
+    fill(g, ink.soft, x - 3, marksY(track), 1, y + 5 - marksY(track), 0.4);
+  }
+}
+
 function drawEntries(g, track, items) {
   const loud = [];
+  drawGaps(g, track);
+  if (track.isLarge) labelEntries(g, track, items);
   items.forEach((item, n) => {
     const entry = D.records.entries[item.id];
-    const box = boxOf(g, item, track.y + track.height / 2 - 4.5, 9, 2);
+    const box = boxOf(g, item, marksY(track) - 4.5, 9, 2);
     if (ENTRY_INK[entry.look]) loud.push([entry, box]);
     else fill(g, ink.soft, box.x, box.y + 1, 1, box.h - 2, 0.7);
     if (isSame(item, V.item)) placed(g, item, box);
+    if (track.isLarge) return;
     const room = (items[n + 1] ? g.x(items[n + 1].start) : g.right) - box.x - 8;
     const colour = entry.look === "error" ? ink.proof : ink.soft;
     const isWorthReading = items.length <= LABELLED_MAX || entry.look === "error";
@@ -189,7 +222,7 @@ function evidenceTracks(geometry, pieces, node) {
   return packed(pieces, extent).map((row, n) => ({
     name: node || n ? "" : "evidence",
     node,
-    height: evidence().arrows.length ? 30 : 21,
+    height: evidence().arrows.length ? 30 : 20,
     items: (from, to) => within(row.map((piece) => piece.item), from, to),
     draw: (g, track) => row.filter((piece) => isInView(piece.item)).forEach((piece) => drawPiece(g, track, piece)),
   }));
@@ -224,6 +257,7 @@ function clientTracks() {
     name: `client ${D.processes[D.rows.indexOf(lanes[Math.ceil((row * lanes.length) / count)])]}`,
     isClient: true,
     height,
+    large: Math.max(24, height),
     items: (from, to) => Array.from(visible(from, to).filter((o) => layout.rowOfLane[O.lane[o]] === row), opItem),
   }));
   const rowOfLane = new Int32Array(D.lanes);

@@ -1,13 +1,15 @@
 // The state of the timeline: the run, the range [from, to) in ns, the filters and the selection.
-const V = { run: "", from: 0, to: 1, anomaly: -1, item: null, key: null, nodes: [], client: null, brush: null };
+// `options` has the other parts of the address as they are written there, such as the open tab and its search.
+const V = { run: "", from: 0, to: 1, anomaly: -1, item: null, key: null, nodes: [], client: null, brush: null, step: null, options: {} };
 const SPAN_MIN = 1000;
 const span = () => V.to - V.from;
 const middle = () => (V.from + V.to) / 2;
 const evidence = () => D.anomalies[V.anomaly];
+const option = (name) => V.options[name] ?? "";
 const legalOrder = () => D.orders.find((order) => order.key === V.key);
 
 // What must be rebuilt before the next frame, besides the picture itself.
-const stale = { layout: true, details: true, isQueued: false };
+const stale = { layout: true, details: true, place: true, isQueued: false };
 function changed(...parts) {
   for (const part of parts) stale[part] = true;
   if (stale.isQueued) return;
@@ -16,6 +18,12 @@ function changed(...parts) {
     stale.isQueued = false;
     redraw();
   });
+}
+
+function setOption(name, value) {
+  V.options[name] = value;
+  arrangeWindow();
+  changed(...(["pin", "large"].includes(name) ? ["layout"] : []), "details");
 }
 
 function clamped(from, to) {
@@ -58,7 +66,7 @@ function home() {
     return around(last.flatMap((o) => (O.type[o] < INFO ? [O.start[o], O.stop[o]] : [])), 1e8);
   }
   if (!evidence()) return { from: D.begin, to: D.end };
-  const { entries } = D.records;
+  const entries = D.records.entries.filter(hasTime);
   const earlier = entries[Math.max(0, bisect(entries.length, (n) => entries[n].time >= evidence().start) - STEPS_BEFORE)];
   const context = earlier && earlier.time < evidence().start ? Math.min(evidence().start - earlier.time, 5e8) : 5e8;
   return around([evidence().start, evidence().stop, ...pins().map((pin) => pin.time)], Math.max(context, 5e6));
@@ -79,8 +87,18 @@ const isInView = (item) => item.stop >= V.from && item.start <= V.to;
 
 function select(item) {
   V.item = item;
-  changed("details");
+  V.step = null;
+  showTrouble("trouble", "");
+  changed("details", "place");
 }
+
+// The time to which lists scroll: that of the selection or the anomaly if it is in view, or else the start of the range.
+function focusTime() {
+  const item = [V.item, evidence() && momentItem(evidence().moment)].find((one) => one && isInView(one));
+  return item ? item.start : V.from > D.begin ? V.from : -Infinity;
+}
+
+const faultsAt = (item) => within(D.faults.map((_, id) => faultItem(id)), item.start, item.stop);
 
 function roleAt(node, time) {
   const spans = D.roles.find(([name]) => name === node)?.[1] ?? [];

@@ -2,8 +2,11 @@
 const OUTCOME = ["ok", "failed: did not take effect", "unknown: may take effect at any later time", "no response"];
 const LOOKS = ["leader", "candidate", "follower", "down", "paused", "unknown"];
 
-const counted = (n, noun) => `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s"}`;
-const cut = (text, limit) => (text.length > limit ? `${text.slice(0, limit)}…` : text);
+const counted = (n, noun, plural = `${noun}s`) => `${n.toLocaleString("en")} ${n === 1 ? noun : plural}`;
+const byName = new Intl.Collator("en", { numeric: true }).compare;
+// A number is not cut, because it would read as another.
+const startOf = (text, length) => (/\d/.test(text[length]) && text.slice(0, length).replace(/\d+$/, "")) || text.slice(0, length);
+const cut = (text, limit) => (text.length > limit ? `${startOf(text, limit)}…` : text);
 // Cut and not rounded, as in the checkers' explanations, so that order is kept.
 const seconds = (ns, digits = 3) => (Math.floor(ns / 10 ** (9 - digits)) / 10 ** digits).toFixed(digits);
 // In a history without times, a second stands for one op.
@@ -28,6 +31,12 @@ const nodeOf = (o) => nodesOfLine(O.invoke[o])[0] ?? "";
 // The nodes that responded, or the one that was asked if none did. The list is empty if they are unknown.
 const respondersOf = (o) => nodesOfLine(O.complete[o] >= 0 ? O.complete[o] : O.invoke[o]);
 const responderOf = (o) => (respondersOf(o).length === 1 ? respondersOf(o)[0] : "");
+// "n2", or "n2 → n0" if another node responded than the one that was asked.
+function routeOf(o) {
+  if (responderOf(o) === nodeOf(o)) return nodeOf(o);
+  if (respondersOf(o).length > 1 || !nodeOf(o)) return respondersOf(o).join(", ");
+  return `${nodeOf(o)} → ${responderOf(o) || "?"}`;
+}
 const errorOf = (o) => (O.complete[o] >= 0 ? D.errors[D.error[O.complete[o]]] : "");
 const fOf = (o) => D.fs[D.f[O.invoke[o]]];
 const processOf = (o) => D.processes[D.process[O.invoke[o]]];
@@ -71,6 +80,7 @@ function titleOf(item) {
 }
 
 function sentenceOf(item) {
+  if (item.kind === "entry" && !hasTime(D.records.entries[item.id])) return cut(titleOf(item), 200);
   const outcome = item.kind === "op" && O.type[item.id] !== OK ? `, ${outcomeOf(item.id)}` : "";
   return `${cut(titleOf(item), 200)} (${period(item.start, item.stop)}${outcome})`;
 }

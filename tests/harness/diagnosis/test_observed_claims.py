@@ -76,7 +76,7 @@ def test_a_script_counts_as_the_faults_that_it_injects(tmp_path, actions, count)
     run.fault(0, 2 * S, "stop", "step", **rounds, evidence={"bit": True, "steps": steps})
     odd(run, tmp_path)
     page = run_report(tmp_path).read_text("utf-8")
-    assert f"Faults ({count})" in page
+    assert f'Faults<span class="count" data-run="original">{count}<' in page
     assert len(payload(page)["faults"]) == count
 
 
@@ -145,5 +145,6 @@ def test_teardown_idle_clients_and_missing_figures_are_not_shown_as_findings(tmp
     page = run_report(tmp_path).read_text("utf-8")
     assert [one["time"] for one in entries(page) if one["text"] == "killed"] == [S]
     text = " ".join(Text(page).text)
-    assert mentions(text, "no new request", "at least 5")
+    assert "no new request" in payload(page)["faults"][0]["recovery"]
+    assert "at least 5" in text
     assert "milli" not in text

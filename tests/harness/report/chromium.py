@@ -27,7 +27,7 @@ FLAGS = (
 )
 PATIENCE_S = 120
 OVERFLOWING = """[...document.querySelectorAll("main *")].filter((e) => {
-  if (!e.checkVisibility() || e.closest(".scroll, .skip, select")) return false;
+  if (!e.checkVisibility() || e.closest(".scroll, .skip, select, .log, #selected")) return false;
   const box = e.getBoundingClientRect();
   const isCut = e.clientWidth > 0 && e.scrollWidth > e.clientWidth + 1;
   return box.left < 0 || box.right > document.documentElement.clientWidth || isCut;
@@ -115,7 +115,8 @@ class Page:
     def settle(self) -> None:
         """Wait until the browser has drawn all changes."""
         self.eval(
-            "new Promise((f) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(f, 90))))"
+            "new Promise((f) => requestAnimationFrame(() => requestAnimationFrame(f)))"
+            ".then(() => window.splitbrain?.panel?.()).then(() => new Promise((f) => setTimeout(f, 90)))"
         )
 
     def eval(self, expression: str) -> Any:

@@ -11,6 +11,7 @@ TRACEBACK = (
     "    body[name]",
     "KeyError: leader_hint",
 )
+JSON_WARNING = '{"level":"warn","ts":"2025-01-31T12:00:00Z","peer":"n2","msg":"peer is slow"}'
 
 
 def write_log(run, timed, *, has_times=True):

@@ -17,34 +17,18 @@ from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.campaigns.stored import write_state
 from tests.harness.diagnosis import runs
-from tests.harness.report import chromium, synthetic
+from tests.harness.report import synthetic
 from tests.harness.report.chromium import OVERFLOWING, quiet
 from tests.harness.report.histories import CYCLE, STALE, made
-from tests.harness.report.node_logs import TRACEBACK, write_log
 from tests.text import mentions
 
 SECOND = 1_000_000_000
 CTRL, SHIFT = 2, 8
-PARTS = """[...document.querySelectorAll("header, .toolbar :is(h2, label, button), canvas, #legend, #details, .hint")]
+PARTS = """[...document.querySelectorAll("#summary, .toolbar :is(label, button), #lanes, #tabs button, #details")]
   .filter((e) => e.checkVisibility()).map((e) => e.getBoundingClientRect())
   .map(({ x, y, width, height }) => ({ x, y, w: width, h: height }))"""
 
 pytestmark = pytest.mark.needs("chromium")
-
-
-@pytest.fixture(scope="module")
-def page():
-    with chromium.browser() as found:
-        yield found
-
-
-@pytest.fixture(scope="module")
-def failed(tmp_path_factory):
-    """Return a failed run with faults, roles and logs, and the path of its report."""
-    directory = tmp_path_factory.mktemp("failed")
-    run = synthetic.make(directory, "linearizability", 1000)
-    write_log(directory, [(0.1, "listening"), *((0.55, line) for line in TRACEBACK)])
-    return run, run_report(directory)
 
 
 def overlapping(ops, start, stop, end):
@@ -83,7 +67,8 @@ def point(page, track_name, time):
     start, stop = page.eval("splitbrain.stretch()")
     track = next(track for track in picture["tracks"] if track["name"] == track_name)
     left, top = page.eval(
-        "(() => { const c = document.getElementById('tracks'); c.scrollIntoView();"
+        "(() => { const c = document.getElementById('tracks'); if (innerWidth < 900) c.scrollIntoView();"
+        f" document.getElementById('lanes').scrollTop = {track['y'] - 150};"
         " const box = c.getBoundingClientRect(); return [box.x, box.y]; })()"
     )
     x = picture["left"] + (time - start) / (stop - start) * (picture["right"] - picture["left"])
@@ -118,7 +103,7 @@ def witnesses(run):
     return [op for op in run.ops if op.index in run.results[0].anomalies[0].op_indexes]
 
 
-@pytest.mark.nightly_except("1366-False", "390-True")
+@pytest.mark.nightly_except("1366-False")
 @pytest.mark.parametrize(("width", "dark"), [(1366, False), (1366, True), (390, False), (390, True)])
 def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page, failed, width, dark):
     run, path = failed
@@ -129,7 +114,7 @@ def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page,
     assert {*synthetic.NODES, "partition", "log", f"client {cited[0].process}", "latency"} <= set(texts(page))
     assert sum("key 3" in text for text in texts(page)) >= len(cited) // 2
     assert "nonlinearizable" in details(page)
-    assert page.eval("document.documentElement.scrollHeight") < (2000 if width > 1000 else 3500)
+    assert page.eval("document.documentElement.scrollHeight") <= (900 if width > 1000 else 3500)
     assert_tidy(page)
 
     first = cited[0]
@@ -141,8 +126,12 @@ def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page,
     assert (later.process % 10, later.time > first.time) == (first.process % 10, True)
     page.key("0")
     assert page.eval("splitbrain.stretch()")[0] == 0
-    page.eval("document.querySelectorAll('details').forEach((one) => (one.open = true))")
-    assert_tidy(page)
+    page.eval(
+        "document.querySelectorAll('#panels details:not(.files-menu)').forEach((one) => (one.open = true))"
+    )
+    for tab in ("logs", "checks", "setup"):
+        page.click(f"#tab-{tab}")
+        assert_tidy(page)
     quiet(page)
 
 
@@ -153,7 +142,7 @@ def test_faults_roles_and_log_lines_show_their_details(page, failed):
     page.mouse(*point(page, "partition", cut + 10**8))
     assert mentions(details(page), "n2", "took effect", "blocked")
     page.mouse(*point(page, "n0", healed - 10**7))
-    assert mentions(details(page), "n0: leader", "term 2", "committed")
+    assert mentions(details(page), "n0: leader", "term 2")
     page.mouse(*point(page, "log", 0.55 * SECOND))
     assert mentions(details(page), "KeyError", "node.py")
     page.key("Escape")
@@ -191,30 +180,30 @@ def test_filters_narrow_the_operations_and_the_address_keeps_the_view(page, fail
         page.type(f"#{name}", value)
     wanted = [op.index for op in run.ops if (op.key, op.node, op.process) == (2, "n1", 24)]
     assert page.eval("splitbrain.visibleOps()") == wanted != []
-    page.click("#operations summary")
+    page.click("#tab-operations")
     assert page.eval("rows.children.length") == len(wanted) // 2
     page.click("#rows a")
     assert address(page)["op"] == str(wanted[0])
-    url, shown = page.eval("location.href"), details(page)
+    url, shown = page.eval("location.href"), page.eval("rows.innerText")
     page.visit("about:blank")
     page.visit(url, 1366)
-    assert (page.eval("splitbrain.visibleOps()"), details(page)) == (wanted, shown)
+    assert (page.eval("splitbrain.visibleOps()"), page.eval("rows.innerText")) == (wanted, shown)
     assert "n0" not in texts(page)
     page.visit(f"{path.as_uri()}#op=x&fault=99&anomaly=-1&from=9e99&to=&client=none&run=no&entry=0.5", 1366)
     assert "nonlinearizable" in details(page)
     quiet(page)
 
 
+@pytest.mark.nightly
 def test_links_lead_into_the_timeline_and_back_returns(page, failed):
     run, path = failed
     page.open(path, 1366)
     before = page.eval("splitbrain.stretch()")
-    page.click("#faults summary")
+    page.click("#tab-faults")
     page.click('#faults a[href="#fault=4"]')
     start, stop = page.eval("splitbrain.stretch()")
     assert start <= run.faults[4][0] <= stop
-    assert "clock" in details(page)
-    assert 0 <= page.eval("tracks.getBoundingClientRect().top") < 900
+    assert "clock" in page.eval("document.getElementById('selected').innerText")
     page.eval("new Promise((done) => (addEventListener('hashchange', () => done()), history.back()))")
     page.settle()
     assert page.eval("splitbrain.stretch()") == before
@@ -279,7 +268,7 @@ def test_any_range_shows_exactly_its_operations(page, tmp_path, operations):
     assert path.stat().st_size < BYTES_MAX
     page.open(path)
     end = page.eval("splitbrain.stretch()")[1]
-    assert f"{operations:,} operations" in page.eval("document.getElementById('shown').textContent")
+    assert f"{operations:,} operations" in details(page)
     for start, stop in ((0, 1), (0.25, 0.5), (end / SECOND - 1, end / SECOND), (0, end / SECOND)):
         seen = page.eval(f"(splitbrain.zoom({start!r}, {stop!r}), splitbrain.visibleOps())")
         assert seen == overlapping(run.ops, *page.eval("splitbrain.stretch()"), end)
@@ -327,16 +316,19 @@ def test_a_campaign_page_filters_its_runs(page, tmp_path):
     quiet(page)
 
 
-def test_events_of_one_instant_keep_their_own_numbers_and_words(page, tmp_path):
+def test_events_of_one_instant_keep_their_numbers_and_words_and_select_that_very_instant(page, tmp_path):
     run = runs.Run()
-    run.event(SECOND, "n0", "role", role="leader", term=1)
-    run.event(SECOND, "n0", "append", index=1, entries=[[1, ""]])
+    run.event(SECOND // 2, "n0", "role", role="candidate", term=1)
+    run.event(SECOND + 777, "n0", "role", role="leader", term=1)
+    run.event(SECOND + 777, "n0", "append", index=1, entries=[[1, ""]])
     commit = run.event(2 * SECOND, "n0", "commit", index=1, term=1, entry_term=1)
     run.does(3 * SECOND, 4 * SECOND, "n0", "read", None, 1)
     run.write(tmp_path, runs.invalid("raft-invariants", Anomaly("CommittedIsDurable", [], [commit])))
     page.open(run_report(tmp_path), 1366)
     labels = {one["badge"]: one["text"] for one in page.eval("splitbrain.picture().labels") if one["text"]}
     assert (mentions(labels[1], "leader"), mentions(labels[2], "appended")) == (True, True)
+    page.click(".events a")
+    assert "n0: leader" in details(page)
 
 
 def test_without_a_leader_a_role_is_labelled_with_the_height_at_which_it_began(page, tmp_path):

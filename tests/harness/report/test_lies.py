@@ -9,7 +9,7 @@ from checkers.columns import History
 from harness.report import history_report
 from tests.checkers.byzantine.members import V, W, decide, heard, says, started
 from tests.checkers.traces import judge
-from tests.harness.report import chromium, synthetic
+from tests.harness.report import synthetic
 from tests.harness.report.reader import Text
 from tests.text import mentions
 
@@ -36,28 +36,38 @@ def forgotten():
     return judge(Accountability(), started("n0"), *told, decide("n0", V), decide("n1", V), byzantine=["n3"])
 
 
-def page(tmp_path, result):
+def report(tmp_path, result):
     made = History.from_ops(synthetic.make(tmp_path, "valid", 50).ops)
     return history_report(tmp_path / "page.html", made, [result], name="h", command="splitbrain check h")
 
 
 def test_the_page_names_the_guilty_and_shows_where_the_stories_part(tmp_path):
-    text = " ".join(Text(page(tmp_path, fork()).read_text("utf-8")).text)
+    text = " ".join(Text(report(tmp_path, fork()).read_text("utf-8")).text)
     assert "Voting rule violations (2)" in text
     assert mentions(text, "n2 and n3 sent", "round 0", "n0 decided A", "n1 decided B")
     assert f"splitbrain-bft/1 test 1 0 prevote {V} -1" in text
 
 
 def test_a_forgotten_lock_is_shown_in_both_rounds(tmp_path):
-    text = " ".join(Text(page(tmp_path, forgotten()).read_text("utf-8")).text)
+    text = " ".join(Text(report(tmp_path, forgotten()).read_text("utf-8")).text)
     assert "locks on a value" in text
     assert "ignores its lock" in text
 
 
+def test_the_page_says_how_many_heights_it_leaves_out(tmp_path):
+    result = fork()
+    assert result.coverage["heights_with_violations"] == 1
+    assert "heights with violations" not in report(tmp_path, result).read_text().partition('id="checks"')[0]
+    result.coverage["heights_with_violations"] = 50
+    assert "1 of 50 heights" in report(tmp_path, result).read_text()
+    del result.coverage["heights_with_violations"]
+    assert "may not be all" in report(tmp_path, result).read_text()
+
+
 @pytest.mark.needs("chromium")
-def test_names_from_outside_stay_text(tmp_path):
-    with chromium.browser() as browser:
-        browser.open(page(tmp_path, fork(synthetic.HOSTILE)))
-        assert browser.eval("document.title") == "Valid: h"
-        assert synthetic.HOSTILE in browser.eval("document.querySelector('#lies').textContent")
-        assert browser.errors == []
+def test_names_from_outside_stay_text(page, tmp_path):
+    page.open(report(tmp_path, fork(synthetic.HOSTILE)))
+    page.click("#tab-votes")
+    assert page.eval("document.title") == "Valid: h"
+    assert synthetic.HOSTILE in page.eval("document.querySelector('#votes').innerText")
+    assert page.errors == []

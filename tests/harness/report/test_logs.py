@@ -7,35 +7,80 @@ import shutil
 import pytest
 
 from harness.campaigns.output.html_report import _compare_logs
-from harness.report import run_report
+from harness.report import log_entries, run_report
 from harness.storage import logs
 from harness.storage.launch import record_launch
+from harness.storage.redaction import MASK
 from tests.harness.report import synthetic
-from tests.harness.report.node_logs import SECOND, TRACEBACK, write_log
-from tests.harness.report.reader import Text, entries
+from tests.harness.report.node_logs import JSON_WARNING, SECOND, TRACEBACK, write_log
+from tests.harness.report.reader import Text, entries, payload
 
 
 def section(run, name):
     return run_report(run).read_text().partition(f'<section id="{name}"')[2].partition("</section>")[0]
 
 
-def test_lines_around_the_damage_stand_between_the_faults_and_stay_text(tmp_path):
-    synthetic.make(tmp_path, "linearizability", 1000)
-    lines = [(-3, "booting"), (0.7, "<script>peer 1 gone"), (0.8, "<script>peer 2 gone"), (900, "farewell")]
-    write_log(tmp_path, lines)
-    shown = section(tmp_path, "logs")
-    assert shown.index("Fault begins") < shown.index("&lt;script&gt;peer") < shown.index("Fault ends")
-    assert shown.count("gone") == 1
-    assert not any(word in shown for word in ("booting", "farewell", "<script"))
+def records(run):
+    """Return the log lines of a run's page, and the gaps between them."""
+    found = payload(run_report(run).read_text())["records"]
+    return [one for one in found["entries"] if "line" in one], [gap for gap in found["gaps"] if gap["node"]]
 
 
-def test_a_run_without_times_shows_its_errors(tmp_path):
+def test_one_line_of_each_kind_around_the_damage_is_notable(tmp_path):
     synthetic.make(tmp_path, "linearizability", 1000)
+    write_log(tmp_path, [(-3, "booting"), (0.7, "peer 1 gone"), (0.8, "peer 2 gone"), (900, "farewell")])
+    lines, gaps = records(tmp_path)
+    assert ([line["line"] for line in lines], gaps) == ([1, 2, 3, 4], [])
+    assert [line["text"].split()[-1] for line in lines if "note" in line] == ["gone"]
+
+
+def test_a_run_without_times_has_its_lines_in_their_order(tmp_path):
+    synthetic.make(tmp_path, "linearizability", 300)
     write_log(tmp_path, [(0, "INFO calm"), (0, "[ERROR] broken")], has_times=False)
-    shown = section(tmp_path, "logs")
-    assert "broken" in shown
-    assert "calm" not in shown
-    assert "When" not in shown
+    assert [(line["look"], "note" in line) for line in records(tmp_path)[0]] == [
+        ("log", False),
+        ("error", True),
+    ]
+    assert not payload((tmp_path / "report.html").read_text())["records"]["is_timed"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "read_bytes"), [("valid", 4000), ("valid", 10**6), ("linearizability", 4000)]
+)
+def test_long_logs_keep_the_lines_around_every_fault_and_count_the_others(
+    tmp_path, monkeypatch, kind, read_bytes
+):
+    monkeypatch.setattr(log_entries, "NEAREST_LINES", 150)
+    monkeypatch.setattr(log_entries, "READ_BYTES", read_bytes)
+    run = synthetic.make(tmp_path, kind, 1000)
+    write_log(tmp_path, [(number / 200, f"request {number + 1}") for number in range(1000)])
+    lines, gaps = records(tmp_path)
+    assert all(line["text"] == f"request {line['line']}" for line in lines)
+    for moment in (moment for fault in run.faults for moment in fault):
+        assert sum(abs(line["time"] - moment) <= SECOND // 100 for line in lines) >= 3
+    left_out = [
+        number for gap in gaps for number in range(gap["first_line"], gap["first_line"] + gap["lines"])
+    ]
+    assert sorted([*left_out, *(line["line"] for line in lines)]) == list(range(1, 1001))
+    assert left_out
+    assert "nodes/n0/stderr.log" in Text((tmp_path / "report.html").read_text()).links
+
+
+@pytest.mark.parametrize(
+    ("line", "message", "fields"),
+    [
+        (JSON_WARNING, "peer is slow", 'peer="n2"'),
+        ('{"msg":"cut off","long":"x', "cut off", '{"long":"x'),
+        ('level=info msg="joined" peer=n2', "joined", "level=info  peer=n2"),
+        ('{"message":7}', '{"message":7}', ""),
+        ('{"msg":"login","password":"hunter2"}', "login", f'password="{MASK}"'),
+    ],
+)
+def test_the_message_of_a_structured_line_comes_first(tmp_path, line, message, fields):
+    synthetic.make(tmp_path, "valid", 20)
+    write_log(tmp_path, [(0.1, line)])
+    ((shown,), _) = records(tmp_path)
+    assert (shown["text"], shown.get("detail", "")) == (message, fields)
 
 
 @pytest.mark.nightly
@@ -85,9 +130,8 @@ def test_a_new_error_on_a_target_of_the_fault_is_in_the_summary(tmp_path, node, 
 def test_a_stack_trace_is_one_row_that_unfolds(tmp_path):
     synthetic.make(tmp_path, "linearizability", 1000)
     write_log(tmp_path, [(0.55, line) for line in TRACEBACK])
-    shown = section(tmp_path, "logs")
-    assert shown.count("n0:") == 1
-    assert shown.index("<summary><code>KeyError") < shown.index("<pre>Traceback")
+    ((line,), gaps) = records(tmp_path)
+    assert (line["text"], tuple(line["more"]), gaps) == (TRACEBACK[-1], TRACEBACK, [])
 
 
 def test_a_long_log_keeps_the_part_around_the_failure(tmp_path, monkeypatch):
@@ -95,6 +139,5 @@ def test_a_long_log_keeps_the_part_around_the_failure(tmp_path, monkeypatch):
     synthetic.make(tmp_path, "linearizability", 1000)
     early, late = [(-1, "loaded a page")] * 999, [(4, "closed a page")] * 999
     write_log(tmp_path, [*early, (0.55, "ERROR out of balance"), *late])
-    assert "n0:1000<" in section(tmp_path, "logs")
     (error,) = (one for one in entries(run_report(tmp_path).read_text()) if one["look"] == "error")
-    assert (error["text"], error["time"]) == ("ERROR out of balance", 0.55 * SECOND)
+    assert (error["text"], error["time"], error["line"]) == ("ERROR out of balance", 0.55 * SECOND, 1000)

@@ -258,11 +258,16 @@ def test_the_timeline_has_the_events_around_a_failure_in_words(tmp_path, monkeyp
     trace = tmp_path / "trace.jsonl"
     trace.write_text(trace.read_text().replace('"commit"', '"new_kind"'))
     page = run_report(tmp_path).read_text()
-    ((first, last),) = payload(page)["records"]["periods"]
-    assert first < payload(page)["anomalies"][0]["moment"] < last
-    texts = [entry["text"] for entry in entries(page)]
-    assert len(texts) == 17
-    assert any(text.startswith("reported new kind: index") for text in texts)
+    gaps = payload(page)["records"]["gaps"]
+    assert gaps[-1]["start"] > payload(page)["anomalies"][0]["moment"]
+    shown = [entry["time"] for entry in entries(page) if entry["text"].startswith("reported new kind: index")]
+    traced = [json.loads(line)["time"] for line in trace.read_text().splitlines() if "new_kind" in line]
+    traced = [time for time in traced if time < gaps[-1]["stop"]]
+    assert (
+        set(shown)
+        == {time for time in traced if not any(gap["start"] < time < gap["stop"] for gap in gaps)}
+        != set()
+    )
 
 
 def test_faults_by_hand_are_named_and_played_again(tmp_path):
@@ -485,6 +490,12 @@ def test_seconds_are_cut_so_that_order_is_kept(ns, text):
     assert prose.seconds(ns) == text
 
 
+def test_a_text_is_not_cut_inside_a_number():
+    assert prose.cut("[101,102,103]", 8) == "[101,\u2026"
+    assert prose.shorten("[101,102,103]", 8).startswith("[101,102\u2026")
+    assert prose.cut("1" * 9, 4) == "111\u2026"
+
+
 def test_a_sentence_gets_no_full_stop_after_an_ellipsis():
     assert [prose.sentence(text)[-1] for text in ("it failed", "it failed \u2026")] == [".", "\u2026"]
 
@@ -505,6 +516,7 @@ def test_values_read_as_people_write_them():
         ("ok_ppm", 930_388, ("ok", "93.04 %")),
         ("calm_rate_milli", 46_008, ("calm rate", "46.0 per second")),
         ("longest_gap_ns", [1_906_101_126, 4_013_378_701], ("longest gap", "1.9\u20134.0 s")),
+        ("latency_ms", {"p50": 4.97, "max": 1500}, ("latency", "p50 5 ms and max 1.5 s")),
         ("keys_decided", 1600, ("keys decided", "1,600")),
         ("byzantine", [], ("byzantine", "none")),
         ("families", {"kill": {"bit": 3}}, ("families", "kill")),

@@ -9,7 +9,7 @@ import pytest
 from harness.inspecting.inspection import STEPS_VARIABLE, record_blame
 from harness.report import run_report
 from harness.storage.steps_file import Blame, read_steps, write_steps
-from tests.harness.report import chromium, stepped
+from tests.harness.report import stepped
 from tests.harness.report.chromium import OVERFLOWING, quiet
 
 SELECTED = '#sequence [aria-selected="true"]'
@@ -21,17 +21,6 @@ SCREENS = [
 ]
 
 pytestmark = pytest.mark.needs("chromium")
-
-
-@pytest.fixture(scope="module")
-def page():
-    with chromium.browser() as found:
-        yield found
-
-
-@pytest.fixture(scope="module")
-def raft(tmp_path_factory):
-    return stepped.reported(stepped.ROUNDS, tmp_path_factory.mktemp("raft"))
 
 
 @pytest.fixture(scope="module")
