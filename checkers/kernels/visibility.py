@@ -167,6 +167,8 @@ def lacking(
                 known = clock[txn * width + process]
                 if process == slot[txn]:
                     known -= 1
+                if returned >= 0 and clock[returned * width + process] >= known:
+                    continue  # the usual case: the returned write follows all that is known of this process
                 while first < after:
                     middle = (first + after) // 2
                     if clock[wrote[middle] * width + process] <= known:

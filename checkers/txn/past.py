@@ -150,5 +150,6 @@ def pairs(find: Callable[[Int32, Int64], int]) -> tuple[Int32, Int64]:
     """
     count = find(np.empty(0, np.int32), np.empty(0, np.int64))
     writer, read = np.empty(count, np.int32), np.empty(count, np.int64)
-    find(writer, read)
+    if count:
+        find(writer, read)
     return writer, read
