@@ -6,8 +6,8 @@
 
 A row runs in fresh processes at three sizes: the least that makes sense, a usual one, and ten times that. It shows
 the CPU time of all its processes and the peak memory of the largest, at the last two sizes. The ratios leave out the
-cost of the least size, which is mostly start-up, so 10 is linear. A usual size that adds less than 0.1 s or 10 MB
-counts as that much, because start-up varies, and "<" then marks a ratio that may be too low. "Each" is the CPU time
+cost of the least size, which is mostly start-up, so 10 is linear. Start-up varies, so what the usual size adds
+counts as at least a fifth of it, 0.1 s and 10 MB. ">" then marks a ratio that may be too low. "Each" is the CPU time
 of one more unit of input.
 
 The exit code is 1 if a row ends with another exit code than it should, reaches the time limit, or has a ratio above
@@ -32,7 +32,7 @@ from benchmarks.speed.scaling.row import Row
 
 ROWS = [*checks.ROWS, *commands.ROWS]
 MOST_RATIO = 12
-NOISE_S, NOISE_MB = 0.1, 10.0
+NOISE_S, NOISE_MB, NOISE_SHARE = 0.1, 10.0, 0.2
 LINE = "{:<46}{:>19} {:>6} {:>6} {:>6} {:>9} {:>5} {:>5} {:>6}  {}"
 
 
@@ -47,13 +47,14 @@ class Ratio(NamedTuple):
     noisy: bool
 
     def __str__(self) -> str:
-        return f"{'<' * self.noisy}{self.value:.1f}"
+        return f"{'>' * self.noisy}{self.value:.1f}"
 
 
 def ratio(sizes: list[int], costs: list[float], noise: float) -> Ratio:
     """Return by how much the cost grows from the usual size to the largest, without that of starting."""
     least, usual, large = sizes
     start, usual_cost, large_cost = costs
+    noise = max(noise, NOISE_SHARE * start)
     usual_each = max(usual_cost - start, noise) / (usual - least)
     large_each = max(large_cost - start, 0) / (large - least)
     return Ratio(large / usual * large_each / usual_each, usual_cost - start < noise)

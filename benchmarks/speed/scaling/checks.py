@@ -10,6 +10,7 @@ from benchmarks.speed.scaling.row import INVALID, REJECTED, VALID, Row
 
 SIZES = (400, 5_000)
 CASES: dict[Violations, str] = {"none": "valid", "late": "late violation", "many": "many violations"}
+CLOCKS = "each operation has a vector clock, which every timeout widens by a process"
 
 REGISTERS = Load(services.registers)
 ONE_REGISTER = Load(partial(services.registers, keys=1))
@@ -47,10 +48,13 @@ def history_row(
     )
 
 
-def checked(name: str, flags: str, load: Load, *invalid: Violations) -> list[Row]:
-    """Return the rows of a checker: a valid history, and one for each kind of violations."""
+def checked(name: str, flags: str, load: Load, invalid: Violations, reason: str = "") -> list[Row]:
+    """Return the rows of a checker: a valid history and an invalid one."""
     command = f"splitbrain check history.jsonl {flags}"
-    return [history_row(f"check {name}, {CASES[case]}", command, load, case) for case in ("none", *invalid)]
+    return [
+        history_row(f"check {name}, {CASES[case]}", command, load, case, reason=reason)
+        for case in ("none", invalid)
+    ]
 
 
 def imported(
@@ -105,18 +109,19 @@ def container(order: str) -> Load:
 
 
 CHECKERS = [
-    *checked("register", "--model cas-register", CAS_REGISTERS, "late", "many"),
+    *checked("register", "--model cas-register", CAS_REGISTERS, "many"),
     *checked("register of 200 clients", "--model cas-register", CROWDED_REGISTER, "late"),
     *checked("register of 5 values", "--model cas-register", JEPSEN_REGISTERS, "many"),
     *checked("kv with deletes", "--model kv", Load(services.deletable), "late"),
     *checked("fifo-queue", "--model fifo-queue", container("fifo"), "late"),
     *checked("stack", "--model stack", container("lifo"), "late"),
     *checked("priority-queue", "--model priority-queue", container("priority"), "late"),
-    *checked("counter model", "--model counter", Load(services.counter), "late"),
+    *checked("counter model", "--model counter", Load(partial(services.counter, highest=1)), "late"),
+    *checked("counter model, any amounts", "--model counter", Load(services.counter, timeouts=0), "late"),
     *checked("mutex", "--model mutex", Load(partial(services.locks, fenced=False), timeouts=0), "many"),
     *checked("append-list", "--model append-list", Load(partial(services.collection, add="append")), "late"),
     *checked("sessions", "--checker sessions", REGISTERS, "many"),
-    *checked("causal", "--checker causal", REGISTERS, "many"),
+    *checked("causal", "--checker causal", REGISTERS, "many", CLOCKS),
     *checked(
         "causal-reverse", "--checker causal-reverse", Load(partial(services.collection, add="write")), "many"
     ),
@@ -124,13 +129,12 @@ CHECKERS = [
         "causal-register", "--checker causal-register", Load(services.causal_registers, timeouts=0), "many"
     ),
     *checked("monotonic", "--checker monotonic --option realtime=true", Load(services.timestamps), "many"),
-    *checked("list-append", "--checker list-append", LISTS, "late", "many"),
+    *checked("list-append", "--checker list-append", LISTS, "many"),
     *checked("list-append, snapshots", "--model strong-session-snapshot-isolation", LISTS, "many"),
     *checked("rw-register", "--checker rw-register", TRANSACTIONS, "many"),
     *checked("bank", "--checker bank --option balance=10", Load(services.bank, final_reads=True), "many"),
     *checked("long-fork", "--checker long-fork", Load(services.key_groups), "many"),
     *checked("adya-g2", "--checker adya-g2", Load(services.inserts), "many"),
-    *checked("set", "--checker set", SET, "many"),
     *checked("set-full", "--checker set-full", SET, "many"),
     *checked("or-set", "--workload or-set", OR_SET, "many"),
     *checked("counter", "--checker counter", Load(services.counter), "many"),

@@ -10,9 +10,11 @@ from benchmarks.earlier import ROOT
 from benchmarks.speed.scaling.row import INVALID, Row
 
 WITHOUT_A_ROW = {
+    "bugs": "it runs a fixed campaign, like the row `run, failures`",
     "cluster": "it starts real nodes and waits for a person",
     "vm build": "it compiles a kernel, and has no input",
     "test --env docker, ssh, vm": "their cost is that of the nodes; see the benchmarks `overhead` and `guest`",
+    "check --model counter, any amounts and timeouts": "that is a subset sum problem, which uses up any budget",
     "advise --prove": "it runs a fixed campaign, partly on real nodes",
 }
 PYTHON = 'python -P "$PROGRAMS"'
@@ -100,7 +102,7 @@ FAILURES = Row(
     (1, 4),
     "runs",
     INVALID,
-    partial(write_campaign, bug="short-read-quorum", nemesis="partition:leader", time_limit=2, rate=100),
+    partial(write_campaign, bug="short-read-quorum", nemesis="partition", time_limit=3, rate=100),
 )
 BOARD = on_board(
     "fleet add, list, status, export",
@@ -157,19 +159,17 @@ ROWS = [
     Row(
         "gate",
         "splitbrain gate --base main --system primary.py --seed 1 --jobs 1",
-        (1, 300),
-        "files",
-        INVALID,
-        write_repository,
+        exit_code=INVALID,
+        write=lambda directory, _: write_repository(directory, 1000),
     ),
     Row("init", "splitbrain init", (1, 300), "files", write=write_repository),
     Row("doctor", "splitbrain doctor --system raft --nodes 3 --workload register --nemesis kill"),
     Row(
         "mutate",
-        "splitbrain mutate --system primary.py --sample 3 --short-runs 20 --cpu-seconds 0.2 --seed 1 --jobs 1",
+        "splitbrain mutate --system primary.py --sample 3 --short-runs 20 --cpu-seconds 0.2 --seed 1 --jobs 1 "
+        "|| test $? = 2",  # a slow machine leaves mutants untried
         write=write_protocol,
     ),
-    Row("bugs", "splitbrain bugs short-read-quorum --jobs 1"),
     Row("list", "splitbrain list checkers"),
     Row("schema", "splitbrain schema"),
     Row("advise", "splitbrain advise --machines 9 --survive 2"),

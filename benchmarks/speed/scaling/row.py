@@ -13,7 +13,7 @@ class Row:
     command: str
     """A shell command. ``$N`` is the size, and ``$PROGRAMS`` the path of ``programs.py``."""
     sizes: tuple[int, int] | None = None
-    """The least size, whose cost is taken as that of starting, and the usual one. None if there is no input."""
+    """The least size, whose cost is taken as that of starting, and the usual one. None if the work has no size."""
     unit: str = ""
     exit_code: int = VALID
     write: Callable[[Path, int], object] | None = None

@@ -126,14 +126,14 @@ def container(turn: Turn, order: str = "fifo", timeouts_take: bool = True) -> Re
             yield Response(take)
 
 
-def counter(turn: Turn, lowest: int = 1) -> Responses:
+def counter(turn: Turn, lowest: int = 1, highest: int = 5) -> Responses:
     """A counter. A violation loses more than the requests of unknown outcome can explain."""
     total = 0
     while True:
         if turn.final or turn.chance(0.3):
             yield Response("read", None, None, total)
             continue
-        delta = lowest + turn.below(6 - lowest)
+        delta = lowest + turn.below(highest + 1 - lowest)
         total += delta * turn.effective
         if turn.violates():
             total -= 100 + turn.number // 5
@@ -218,8 +218,8 @@ def tasks(turn: Turn) -> Responses:
         asked: dict[str, Any] = {"holder": f"w{turn.client}", "lease_ms": 500}
         if claim := claims.pop(turn.client, None):
             finished.append(claim["name"])
-            result = {**claim, "result": turn.number}
-            yield Response("done", None, result, result)
+            result = {"token": claim["token"], "result": turn.number}
+            yield Response("done", claim["name"], result, result)
         elif not ready or turn.chance(0.5):
             ready.append(f"t{turn.number}")
             created = {"tasks": [{"name": ready[-1], "after": [finished[0]] if finished else []}]}
