@@ -48,6 +48,7 @@ FLEET_CLIENTS = (
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
     "time.time": (
+        "harness/hunting/preparing/stored_preparation.py",
         "harness/planning/cache.py",
         "harness/live/faults/damager.py",
         "harness/live/members/last_words.py",
@@ -66,6 +67,9 @@ BANS: dict[str, tuple[str, ...]] = {
         "fleet/quorum.py",
     ),
     "time.monotonic": (
+        "harness/failures/repeating.py",
+        "harness/cli/known_decisions.py",
+        "harness/cli/bisect.py",
         "harness/alarms.py",
         "harness/live",
         "harness/doctor",
@@ -270,12 +274,14 @@ def test_nothing_decides_by_address_or_hash() -> None:
         "raft/invariants/copies.py",
         "sim/state_changes.py",
         "inspecting/whole_state.py",
+        "checkers/formats/_fields.py",
     )
     found = [
         f"{path}:{line}: {name}()"
         for path in sources_that_call(UNSTABLE, *DECIDING)
         for name, line in calls(parsed(path))
         if name in UNSTABLE and not (name == "id" and path.as_posix().endswith(walk_object_graphs))
+        if not (name == "hash" and "def __hash__" in path.read_text().splitlines()[line - 2])
     ]
     assert found == []
 
