@@ -13,7 +13,8 @@ from tests.harness.report.test_navigation import (  # noqa: F401  pytest collect
     test_the_address_keeps_the_filters_of_steps_and_the_page_says_what_it_lacks,
 )
 
-pytestmark = [pytest.mark.needs("firefox"), pytest.mark.nightly]
+# The fixture that `page` overrides gets only the programs that every test which could use it declares.
+pytestmark = [pytest.mark.needs("firefox", "chromium"), pytest.mark.nightly]
 
 
 @pytest.fixture(scope="module")
