@@ -135,6 +135,7 @@ NEEDS = {
     "git": Need(("git",), ("git",)),
     "go": Need(("go",), own_path=True),
     "node": Need(("node",), ("nodejs",), own_path=True),
+    "npm": Need(("npm",), ("npm",), includes=("node",), own_path=True),
     "older-java": _variable("OLDER_JAVA_HOME"),
     "older-python": Need(packages=("python3",), missing=_older_python),
     "openssl": Need(("openssl",), ("openssl",)),

@@ -98,7 +98,7 @@ def test_a_week_with_a_protocol(call, monkeypatch):
 
 @pytest.mark.nightly
 @pytest.mark.external
-@pytest.mark.needs("node", "redis")
+@pytest.mark.needs("npm", "redis")
 @pytest.mark.skipif(not PAYOUTS.is_dir(), reason="the service is not beside the repository")
 def test_a_week_with_a_payout_service(call):
     """The bank is killed too, because the new bug needs a transfer that fails. It is slowed down, so that most kills
