@@ -19,6 +19,8 @@ from harness.storage.bisection import Counts
 
 SIMULATED_RATE_MAX = 0.05
 """Simulated runs are cheap, and often fail much more rarely with other seeds than their record suggests."""
+AHEAD_MAX = 4
+"""Free clusters make up to this many times the runs that the search has asked for. More would only slow those."""
 
 
 def expected_rate(record: Record, spec: RunSpec) -> float:
@@ -47,9 +49,9 @@ class CommitRuns:
         self._built[commit] = spec, replace_fields(self._trials, directory=directory)
 
     def run(self, commit: str, done: int, runs: int) -> Counts:
-        """Make ``runs`` more runs of a commit that is built and has had ``done``, or as many as fit side by side."""
+        """Make ``runs`` more runs of a commit that is built and has had ``done``. Stop early after a failure."""
         spec, trials = self._built[commit]
-        counts, at_once = Counts(), trials.at_once(spec)
+        counts, at_once = Counts(), min(trials.at_once(spec), AHEAD_MAX * runs)
         for first in range(done, done + runs, at_once):
             if trials.is_over or counts.failed:
                 break
