@@ -119,7 +119,7 @@ def _conclude(search: Search, subjects: Mapping[str, str], record: Record, store
 
 
 def _save(store: Store, searched: Record, result: Bisection, counts: Iterable[Counts]) -> None:
-    """Save the result, and the rate at the commits that have the failure, which tells ``known verify`` when to stop."""
+    """Save the result, and the rate at the commits that have the failure, on which ``known verify`` relies."""
     known = Known.load(store)  # A hunt may have changed the record meanwhile.
     record = known.records.get(searched.id, searched)
     record.bisection = result
