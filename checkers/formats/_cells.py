@@ -34,7 +34,7 @@ _VERBATIM = {
 }
 """role -> the numbers that stay text, because their spelling matters: ``1.1`` and ``1.10`` are two keys, and the
 digits of a time tell whether it was rounded"""
-_WORDS: dict[str, Any] = {"": None, "nil": None, "null": None, "none": None, "true": True, "false": False}
+_WORDS: dict[str, Any] = {"nil": None, "null": None, "none": None, "true": True, "false": False}
 
 
 def column_values(cells: Sequence[str], role: str | None) -> list[Any]:
@@ -51,14 +51,16 @@ def column_values(cells: Sequence[str], role: str | None) -> list[Any]:
 def cell_value(cell: str, role: str | None = None) -> Any:
     """Parse a CSV cell. Raises NotAnOpError for a number that a spreadsheet has rounded or formatted ambiguously."""
     text = cell.strip()
+    if _INTEGER.fullmatch(text):
+        return int(text)
+    if text[:1].isalpha():
+        return _WORDS.get(text.lower(), text)
     if role in _VERBATIM and _VERBATIM[role].fullmatch(text):
         return text
     if text[:1] in ("[", "{", "("):
         return _structure(text.replace("\xa0", " "))
-    if text.lower() in _WORDS:
-        return _WORDS[text.lower()]
-    if _INTEGER.fullmatch(text):
-        return int(text)
+    if not text:
+        return None
     if number := _SCIENTIFIC.fullmatch(text):
         digits, exponent = number[2] or "", int(number[3])
         if len(digits) < exponent:

@@ -162,11 +162,16 @@ class _Reader:
 
     def _get(self, record: Record, role: str) -> Any:
         """Return the value of the record's field with this role. Of several, prefer one that is not empty."""
-        found = [record[name] for name in self._names.get(role, ()) if record.get(name) is not None]
-        return next((value for value in found if value != ""), found[0] if found else None)
+        found = None
+        for name in self._names.get(role, ()):
+            if (value := record.get(name)) is not None:
+                if value != "":
+                    return value
+                found = value
+        return found
 
     def _has(self, record: Record, role: str) -> bool:
-        return any(name in record for name in self._names.get(role, ()))
+        return not record.keys().isdisjoint(self._names.get(role, ()))
 
     def _f(self, record: Record) -> str:
         name = str(self._get(record, "f"))
@@ -446,7 +451,9 @@ class _Reader:
                 yield event
                 continue
             if event.form["type"] == "invoke":
-                lane = next((process, n) for n in range(len(busy) + 1) if (process, n) not in busy)
+                lane = process, 0
+                while lane in busy:
+                    lane = process, lane[1] + 1
                 busy.add(lanes.setdefault(event.operation, lane))
             else:
                 lane = lanes[event.operation]
@@ -461,7 +468,7 @@ class _Reader:
                 what = f"operations of one process overlap (first at line {event.line}), and are not ordered"
                 self._unused.setdefault("lanes", Unused(what))
                 owner = f"{owner}+{number}"
-            yield event._replace(form={**event.form, "process": owner})
+            yield event if owner is process else event._replace(form={**event.form, "process": owner})
 
 
 def _untied(events: list[Event]) -> list[Event]:

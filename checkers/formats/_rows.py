@@ -38,6 +38,8 @@ OP_BYTES_MIN = 10
 """length of the shortest possible op in any format"""
 ROWS_MAX = 1 << 18
 """A piece of more ops is flushed in between. Pieces grow that large only for a single long op."""
+RECENT_MAX = 1024
+"""how many strings are looked up without the parser's table, which is slow to reach from Python"""
 SKIPPED_FIELDS_MAX = 64
 """The maximum number of unknown field names that the fast parser can be told to skip."""
 
@@ -61,6 +63,7 @@ class Rows:
         self._pool_pieces: tuple[list[npt.NDArray[Any]], list[npt.NDArray[Any]]] = ([], [])
         self._names: dict[int | str, int] = {NEMESIS_NAME: NEMESIS}
         self._others: dict[int, int] = {}  # integer beyond 64 bits -> its index in ``History.others``
+        self._recent: dict[str, int] = {}
         self._arena = np.zeros(0, np.uint8)
         self._starts = np.zeros(1, np.int64)
         self._hashes = np.zeros(0, np.uint32)
@@ -118,6 +121,13 @@ class Rows:
 
     def string(self, value: str) -> int:
         """Intern a string and return its id. Raises MalformedHistoryError if it contains a lone surrogate."""
+        if (code := self._recent.get(value)) is None:
+            if len(self._recent) >= RECENT_MAX:
+                self._recent.clear()
+            code = self._recent[value] = self._interned(value)
+        return code
+
+    def _interned(self, value: str) -> int:
         try:
             raw = value.encode()
         except UnicodeEncodeError as e:
@@ -142,11 +152,10 @@ class Rows:
                 raise MalformedHistoryError(f"{name} {number} does not fit in 64 bits")
         f = self.string(op.f)
         node = -1 if op.node is None else self.string(op.node)
-        found = [self.put(item) for item in (op.key, op.value, op.error)]
-        base = 3 * parser.rows
-        for i, (kind, word) in enumerate(found):
-            self._fixed["kinds"][base + i] = kind
-            self._fixed["words"][base + i] = word
+        at, kinds, words = 3 * parser.rows, self._fixed["kinds"], self._fixed["words"]
+        kinds[at], words[at] = self.put(op.key)
+        kinds[at + 1], words[at + 1] = self.put(op.value)
+        kinds[at + 2], words[at + 2] = self.put(op.error)
         parser.write(op.index, op.time, process, TYPE_CODES[op.type], f, node)
 
     def pass_over(self) -> None:

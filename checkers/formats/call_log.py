@@ -15,8 +15,9 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -39,22 +40,22 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
     """Yield each line as a map, with its number. Raises MalformedHistoryError."""
-    number = 1
+    number, role = 1, cache(fields.role)
     with path.open(encoding="utf-8-sig") as file:
         try:
             for line in file:
                 if COMMENT.match(line.encode()):
                     fields.markers += 1
                 elif line.strip():
-                    yield number, _form(line, fields)
+                    yield number, _form(line, role)
                 number += 1
         except NotAnOpError as e:
             raise MalformedHistoryError(f"{path}:{number}:1: {e}") from e
 
 
-def _form(line: str, fields: Fields) -> dict[str, Any]:
+def _form(line: str, role: Callable[[str], str | None]) -> dict[str, Any]:
     if line.count("=") > 2:
-        return {name: cell_value(text or bare, fields.role(name)) for name, text, bare in _PAIR.findall(line)}
+        return {name: cell_value(text or bare, role(name)) for name, text, bare in _PAIR.findall(line)}
     words = line.strip().split(None, 3)
     form = dict(zip(NAMES, map(cell_value, words), strict=False))
     value = form.get("value")
