@@ -13,12 +13,24 @@ import yaml
 
 ALIASED_MAX = 100_000
 """The number of values that aliases may add to a document. A few nested aliases can stand for billions."""
+VALUES_MAX = 2_000_000
+"""The number of keys and values in a document. Each takes about 400 bytes while it is parsed."""
 
 MERGE = "tag:yaml.org,2002:merge"
 
 
 class StrictLoader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
     """A YAML loader that refuses a key given twice, instead of silently losing the first value."""
+
+    def __init__(self, text: str | bytes) -> None:
+        super().__init__(text)
+        self._values = 0
+
+    def descend_resolver(self, parent: yaml.Node | None, _index: Any) -> None:
+        """Count a value. PyYAML calls this before each one, for path resolvers, of which there are none."""
+        self._values += 1
+        if parent is not None and self._values > VALUES_MAX:
+            raise _error(parent.start_mark.line, f"the file has more than {VALUES_MAX:,} keys and values")
 
     def construct_document(self, node: yaml.Node) -> Any:
         _check_aliases(node)

@@ -53,6 +53,12 @@ def test_an_error_names_its_cause(text: str, words: str, call: Call) -> None:
     refused(call("run", "c.yaml"), words)
 
 
+def test_the_values_of_a_yaml_file_have_a_limit(call, monkeypatch):
+    monkeypatch.setattr(strict_yaml, "VALUES_MAX", 1000)
+    Path("c.yaml").write_text("name: c\nseeds:\n" + "- 1\n" * 1000)
+    refused(call("run", "c.yaml"), "c.yaml:3", "1,000", "values")
+
+
 def test_a_text_may_have_any_space() -> None:
     assert strict_yaml.load("a: |\n  \xa0b\nc: d\xa0e\n") == {"a": "\xa0b\n", "c": "d\xa0e"}
 
