@@ -130,7 +130,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     outcomes = ("right", "wrong", "right range", "wrong range", "not reproduced")
-    rows = [("the failure's rate", *outcomes, "mean builds", "mean runs")]
+    rows: list[tuple[str, ...]] = [("the failure's rate", *outcomes, "mean builds", "mean runs")]
     for situation in SITUATIONS:
         totals = measure(situation, arguments.histories, arguments.seed)
         means = (f"{totals[cost] / arguments.histories:.1f}" for cost in ("builds", "runs"))
