@@ -25,8 +25,14 @@ def headline(bisection: Bisection) -> str:
             return (
                 f"No commit is named: {label(suspects[0].hash)}, an ancestor of {good}, has the failure too."
             )
+        case "absent" if _is_unclear(bisection.bad):
+            return f"No commit is named: the runs of the bad commit {bad} could not tell."
         case "absent":
             return f"No commit is named: the failure did not show at the bad commit {bad}."
+
+
+def _is_unclear(commit: Commit) -> bool:
+    return commit.counts is None or commit.counts.passed <= commit.counts.runs / 2
 
 
 def evidence(bisection: Bisection) -> Iterator[str]:
@@ -66,7 +72,8 @@ def advice(bisection: Bisection, failure: str) -> str:
             f"next: splitbrain bisect {failure} --bad {label(bisection.suspects[0].hash)} --good AN_OLDER_REF"
         )
     if bisection.is_complete:
-        return "Name a commit that has it with --bad." if bisection.outcome == "absent" else ""
+        is_clear = bisection.outcome == "absent" and not _is_unclear(bisection.bad)
+        return "Name a commit that has it with --bad." if is_clear else ""
     if not bisection.suspects:
         return "The search was stopped; give it more --minutes."
     good = bisection.cleared[0] if len(bisection.cleared) == 1 else bisection.good

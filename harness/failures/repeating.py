@@ -134,7 +134,8 @@ class Trials:
         if isinstance(result, JobError):
             return Trial("unclear", spec, why=result.message or "the time ran out")
         if is_doubtful(result, spec):
-            return Trial("unclear", spec, why=result.brief, directory=directory)
+            why = f"a lack of CPU may explain this failure: {result.brief}"
+            return Trial("unclear", spec, why=why, directory=directory)
         failures = self.known.identified(self.record.system, result.failures)
         if shown_in(self.record, failures):
             return Trial("shown", spec, failures, directory=directory)

@@ -3,6 +3,7 @@
 import pytest
 
 from benchmarks.detection.bisection import SITUATIONS, linear, measure, searched
+from harness.bisecting import wording
 from harness.bisecting.history import History
 from harness.bisecting.search import Search
 from harness.storage.bisection import Counts
@@ -96,6 +97,14 @@ def test_both_ends_are_checked():
     assert (bisect(since(0)).outcome, hashes(bisect(since(0)).suspects)) == ("older", ["0"])
     for run in (since(65), since(1, {64: None}), since(1, {64: Counts(unknown=1)})):
         assert (bisect(run).outcome, bisect(run).is_complete) == ("absent", True)
+
+
+def test_a_bad_commit_is_doubted_only_if_its_runs_passed():
+    assert "--bad" in wording.advice(bisect(since(65)), "1234567")
+    unclear = bisect(since(1, {64: Counts(unknown=1, problem="no CPU")}))
+    assert not wording.advice(unclear, "1234567")
+    assert "could not tell" in wording.headline(unclear)
+    assert "no CPU" in list(wording.evidence(unclear))[-1]
 
 
 def test_a_good_commit_that_does_not_build_matters_only_as_the_parent():
