@@ -163,6 +163,8 @@ class Executor:
             assert isinstance(job, Job)
             job = replace(job, folder=job.folder + ALONE, relative=job.relative + ALONE, is_alone=True)
             for ended in self.results(partial(next, iter([job]), None)):
+                if isinstance(ended.result, JobError) and ended.result.may_be_crowded:
+                    self.admission.recover(ended.ticket, CLUSTERS_MAX)  # The others were not the cause.
                 yield ended._replace(first_error=first_error)
 
     def results(

@@ -59,6 +59,17 @@ def test_a_cluster_that_does_not_start_beside_others_is_tried_alone(tmp_path, mo
     assert [entry.folder for entry in entries.values()] == [f"run-0{ALONE}", "run-1"]
 
 
+def test_clusters_that_do_not_start_alone_either_leave_the_limit_as_it_was(tmp_path, monkeypatch):
+    def judge(_):
+        raise StartError("no such program")
+
+    side_by_side(monkeypatch)
+    install(monkeypatch, judge)
+    with Executor(clusters=2) as executor:
+        assert all(error.at_start for error in executor.run(real_runs(2), tmp_path).values())
+        assert executor.at_once(REAL) == 2
+
+
 def test_a_pair_starts_together_before_a_search_takes_the_room(tmp_path, monkeypatch):
     pair, submitted, order = Barrier(2, timeout=PATIENCE_S), Event(), []
 
