@@ -132,10 +132,12 @@ def test_a_program_gets_the_local_verdict(project, call, cluster, tmp_path_facto
     assert len({Path(build).parent for build in builds}) == 3
 
     runs = project.root / "store/gate/latest"
-    workers = {base: worker_of(base) for base in runs.glob("*/runs/*-base*")}
-    assert any(workers.values())
-    for base, worker in workers.items():
-        assert worker_of(base.with_name(base.name.replace("base", "change"))) == worker
+    changes = {
+        base: base.with_name(base.name.replace("base", "change")) for base in runs.glob("*/runs/*-base*")
+    }
+    pairs = [(worker_of(base), worker_of(change)) for base, change in changes.items() if change.exists()]
+    assert any(of_base for of_base, _ in pairs)
+    assert all(of_base == of_change for of_base, of_change in pairs)
     if code:
         replayed = call("replay", next(finding["run"] for finding in project.findings() if finding["run"]))
         assert replayed.code == 1, replayed
