@@ -70,7 +70,7 @@ def serial_decimals(times: Sequence[Time]) -> int:
 
 def from_serials(times: Sequence[Time], decimals: int) -> list[Time] | None:
     """Read ``times`` as a spreadsheet's dates, or return None if they look more like the seconds of a clock."""
-    millis = [time.number * DAY_MS for time in times]
+    millis = [Decimal(time.number) * DAY_MS for time in times]
     if decimals >= STORED_DECIMALS and all(abs(one - round(one)) < 0.01 for one in millis):
         return [Time(round(one), UNITS["ms"]) for one in millis]
     return (
